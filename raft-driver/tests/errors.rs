@@ -185,6 +185,7 @@ fn events_alarms_and_waits_name_what_they_are_about() {
         ),
         (Waiting::Discovery { silent: vec![NODE] }, "from nodes 7;"),
         (Waiting::Quorum { silent: vec![] }, "from nodes none;"),
+        (Waiting::Comparison, "empty directory"),
         (Waiting::AdmissionBlocked, "restart or remove a member"),
     ]);
     assert_texts(&[

@@ -2,6 +2,7 @@
 
 mod backups;
 mod catalog;
+mod comparison;
 mod fixtures;
 mod health;
 mod isolation;

@@ -84,7 +84,8 @@ enum Invariant {
     Version,
     /// Every call and every shutdown ends in time.
     Deadline,
-    /// No node stops, fails to start or reports damage without a cause.
+    /// No node stops, fails to start or reports damage without a cause. A comparison of states is
+    /// never a cause, not even during a rollout.
     Cause,
     /// Without faults every member catches up and serves calls.
     Recovery,
@@ -134,6 +135,8 @@ enum Flaw {
     ReadyWhileCutOff,
     /// The nodes do not learn when their clients give up, so they refuse nothing.
     NoDeadline,
+    /// The snapshots of one node have a local value, so that it is outvoted although it is healthy.
+    LocalValue,
 }
 
 #[derive(Default)]
@@ -203,6 +206,7 @@ const REQUIRED: &[&str] = &[
     "second creation refused",
     "first state received",
     "states compared",
+    "digests agreed",
     "old rule in the new program",
     "new rule",
     "outdated program stopped",
@@ -292,6 +296,12 @@ fn replicas_that_differ_at_one_index_are_caught() {
 #[test]
 fn a_rule_that_changes_before_its_version_is_committed_is_caught() {
     assert_catches(Invariant::Equal, Flaw::EarlyRule, Operation::Versions);
+}
+
+#[slow]
+#[test]
+fn a_healthy_member_that_a_comparison_stops_is_caught() {
+    assert_catches(Invariant::Cause, Flaw::LocalValue, Operation::Snapshots);
 }
 
 #[slow]

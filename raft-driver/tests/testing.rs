@@ -3,6 +3,7 @@
 pub(crate) mod account;
 mod batches;
 mod check;
+mod comparison;
 mod existing_data;
 pub(crate) mod fields;
 mod local_reads;

@@ -317,13 +317,17 @@ impl<S: StateMachine> Handle<S> {
         self.call(|_| Request::Snapshot)
     }
 
-    /// Compares the states of all members at one index, while commands go on. It finds an `apply`
-    /// that is not deterministic, and a state that was damaged or changed from outside.
+    /// Compares the states of all members now, at one index, while commands go on. It finds an
+    /// `apply` that is not deterministic, and a state that was damaged or changed from outside. The
+    /// members also do that [by themselves](StateMachine::DIGEST), after a start and after commands.
     ///
-    /// Each member freezes its state and hashes all of it. One that differs from a majority of the
-    /// voters stops if the state defines [`DIGEST`](StateMachine::DIGEST); otherwise the difference
-    /// is only reported. The call waits for the members that are ready, and its deadline holds only
-    /// until this node's state is frozen. See also [`Settings::verify_interval`].
+    /// Each member freezes its state and hashes all of it, and one that differs from a majority of
+    /// the voters stops. Without `DIGEST`, this call also reports sequences that differ only in their
+    /// order, as equal `HashSet`s may. That stops no member, and nor does a streamed snapshot.
+    ///
+    /// The call waits for the members that are ready, and for the snapshots that they are saving.
+    /// Its deadline holds only until this node's state is frozen, or has to wait for a snapshot. See
+    /// also [`Settings::verify_interval`].
     ///
     /// It compares encoded states, so it cannot see what the encoding loses, such as the difference
     /// between `Some(Value::Null)` and `None`. Nor does it notice a mistake that all members make.
@@ -338,6 +342,9 @@ impl<S: StateMachine> Handle<S> {
     /// applied it. So it can fail for as long as the cluster is overloaded. During a change of the
     /// members, both the old and the new voters must have such a majority. A member that runs
     /// release 3 is counted only if the call is made at the leader.
+    ///
+    /// After another member's start, it waits until that member's state has been compared with the
+    /// others, because a member that differs is about to stop.
     ///
     /// It also fails while this node has an [alarm](super::Alarm::Network) about certificates, or
     /// the members that would remain refuse each other's certificates. So call it at the member

@@ -199,6 +199,7 @@ impl Replica {
             && self.applying.batch.items.is_empty()
             && self.proposals.unadmitted() == 0
             && self.closing.is_none()
+            && !self.report.is_replaying()
     }
 
     /// Takes the next job that the runtime has to run.
@@ -261,6 +262,9 @@ impl Replica {
         }
 
         self.start_applying();
+        if self.report.is_replaying() {
+            self.review_replay();
+        }
         self.closing.map_or(Ok(()), |closing| self.close(closing))
     }
 
@@ -314,7 +318,6 @@ impl Replica {
             self.store.review(needed, self.outgoing.snapshots());
             if let Some(list) = self.membership.list(raft) {
                 self.floor.review(env, raft, list, proposals);
-                self.verifier.propose(env, raft, proposals);
                 // Expiring idempotency keys and making a checkpoint both need a new entry. A note
                 // that raises the version floor to zero serves as a no-op.
                 if self.store.quota.poll_expiry(env) || self.store.needs_entry(env, raft) {
@@ -324,12 +327,11 @@ impl Replica {
             }
         }
 
+        self.plan_comparisons();
         // Send before comparing: the others must get this node's digest even if the comparison
         // stops this node.
         self.send_summary(link);
-        if let Some(raft) = self.machine.raft() {
-            self.verifier.compare(&self.env, raft)?;
-        }
+        self.compare_states()?;
 
         // Publish the status before answering calls, so that their callers see the result in it.
         self.review_overload();
@@ -368,7 +370,8 @@ impl Replica {
 
         let (roster, batch) = (&self.membership.roster, &mut self.applying.batch);
         let base = raft.base();
-        self.store.compact(env, raft, roster, batch)?;
+        self.store
+            .compact(env, raft, roster, &self.verifier, batch)?;
         // No commands are accepted during the bootstrap, because the loss of one node would lose
         // them.
         let intake = if self.membership.is_bootstrapping(raft, &self.admission) {
@@ -383,7 +386,8 @@ impl Replica {
         // Make room before the new entries are written, or the cut would write them again. A second
         // cut in this turn would replace the record of the first, which a snapshot may need.
         if is_full && self.store.defers_cuts && raft.base() == base {
-            self.store.compact(env, raft, roster, batch)?;
+            self.store
+                .compact(env, raft, roster, &self.verifier, batch)?;
             self.store.is_window_full |= self.proposals.dispatch(env, raft, link, intake);
         }
         if self.proposals.queued() > 0 {

@@ -50,6 +50,8 @@ pub struct Settings {
     pub(crate) read_back_bytes_max: u64,
     pub(crate) state_bytes_max: Option<u64>,
     pub(crate) verify_interval: Option<Duration>,
+    /// False after `without_comparison`.
+    pub(crate) compares_states: bool,
     /// The argument of `hold_version`, or `u8::MAX` for no limit.
     pub(crate) version_held: u8,
     pub(crate) priority: u8,
@@ -79,6 +81,7 @@ impl Settings {
             read_back_bytes_max: u64::MAX,
             state_bytes_max: None,
             verify_interval: None,
+            compares_states: true,
             version_held: u8::MAX,
             priority: PRIORITY_DEFAULT,
             lease_drift_ppm: None,
@@ -173,10 +176,24 @@ impl Settings {
         self
     }
 
-    /// While this node leads, it calls [`verify`](super::Handle::verify) this often. By default it
-    /// never does. Each time every member hashes its whole state.
+    /// While this node leads, it calls [`verify`](super::Handle::verify) this often, also while the
+    /// cluster is idle, and however long that takes. Each time every member hashes its whole state.
+    /// By default the members compare their states only after a start and after commands.
     pub const fn verify_interval(mut self, interval: Duration) -> Self {
         self.verify_interval = Some(interval);
+        self
+    }
+
+    /// Turns off the comparisons that the members make by themselves, for a state whose snapshot
+    /// has values that are local to a member. One member with this setting turns them off for its
+    /// cluster. [`verify`](super::Handle::verify) still reports differences, but stops this node
+    /// only if the state defines [`DIGEST`](super::StateMachine::DIGEST).
+    ///
+    /// Nothing then notices an `apply` that is not deterministic. So prefer `#[serde(skip)]` on
+    /// such a value, or a `DIGEST` that leaves it out.
+    #[doc(alias("compare_states", "corruption_check"))]
+    pub const fn without_comparison(mut self) -> Self {
+        self.compares_states = false;
         self
     }
 

@@ -92,13 +92,15 @@ pub trait StateMachine: Send + 'static {
     /// earlier version stops. [`Context::version`] and
     /// [`Status::common_version`](super::Status::common_version) then show it.
     const VERSION: u8 = 0;
-    /// Writes a state for [`verify`](super::Handle::verify), so that equal states give equal bytes.
-    /// If it is set, a member whose state differs from that of a majority stops. Use
-    /// `Some(Frozen::write)` if snapshots already have this property: they hold no `HashMap`,
+    /// Writes a state for the comparisons between members, so that equal states give equal bytes.
+    /// Use `Some(Frozen::write)` if snapshots already have this property: they hold no `HashMap`,
     /// `HashSet` or anything local to a member. Raise `VERSION` when the bytes change.
     ///
-    /// By default the snapshot is hashed, ignoring the order of serde's maps. Equal `HashSet`s can
-    /// still hash differently, so a difference is then only reported.
+    /// Members compare their states after a start and after commands, and one that differs from a
+    /// majority stops. By default they hash a serde snapshot, ignoring empty fields and the order of
+    /// maps and sequences. With `DIGEST` the order counts too, and a member that has stopped does
+    /// not start again from its directory. Any other snapshot, such as [`Streamed`], is compared in
+    /// this way only if `DIGEST` is set.
     const DIGEST: Option<Digest<Self::Snapshot>> = None;
 
     /// Applies a committed command. It may be slow, and delays no heartbeat. A panic stops the

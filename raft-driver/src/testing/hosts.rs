@@ -77,9 +77,10 @@ impl Process {
     }
 
     /// Schedules a task to run after a random delay, or to deliver its result if it has run.
-    fn schedule(&mut self, task: Task, has_run: bool, network: &mut Network) {
+    fn schedule(&mut self, mut task: Task, has_run: bool, network: &mut Network) {
         let random = network.random.skewed(micros(network.chaos.job_delay_max));
         let delay = random + self.command_time(&task).unwrap_or(0);
+        task.note_duration(Duration::from_micros(delay));
         self.task_number += 1;
         let key = (network.now + delay, self.task_number);
         self.pending.insert(key, (task, has_run));

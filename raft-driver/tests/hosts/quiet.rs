@@ -28,6 +28,7 @@ fn failover(world: &mut World, groups: usize) -> Duration {
 #[test]
 fn idle_groups_send_nothing_write_nothing_and_stay_ready() {
     let (mut world, names) = asleep(10);
+    world.finish_comparisons();
     let sent = |world: &World| -> u64 {
         let groups = (1..=3).flat_map(|id| world.host(id).groups());
         groups

@@ -5,6 +5,7 @@
 //!
 //! - No group commits the new version while one of its hosts has the old program.
 //! - Every group commits it within a few election timeouts of the last restart, without a call.
+//! - No member stops, although the members compare their states after each start.
 //! - All groups then fall asleep, and their members' states are the same.
 //!
 //! `SEEDS`, `FIRST_SEED` and `SEED` choose the seeds, as in [the main
@@ -85,7 +86,14 @@ impl Rollout {
     fn versions(&self) -> Vec<(Vec<u64>, u8)> {
         let running = self.hosts.running().into_iter();
         let groups = running.flat_map(|id| self.hosts.host(id).groups());
-        let members = groups.filter_map(|it| Some((it.hosts, it.status?.common_version)));
+        let members = groups.filter_map(|it| {
+            let status = it.status?;
+            assert!(
+                status.stop.is_none() && status.alarms.is_empty(),
+                "{status:?}"
+            );
+            Some((it.hosts, status.common_version))
+        });
         members.collect()
     }
 

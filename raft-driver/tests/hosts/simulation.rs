@@ -6,6 +6,8 @@
 //! - Each acknowledged command is where its answer says, none is there twice, and none whose error
 //!   said that it had no effect. A read has seen all that was acknowledged before it.
 //! - A group keeps its id unless it was destroyed, and no replica has stopped without a cause.
+//! - All members of a group agree in a comparison of their states. None stops for one, although in
+//!   every second run each restart upgrades its host to a release with another field.
 //! - No group loses its majority, although the operator empties and replaces all that it may.
 //! - No [health](super::truth) is better than is true, and in the end all are sound again.
 //! - Every placement is reached, all groups fall asleep, and nothing is left of removed replicas.
@@ -22,7 +24,7 @@ use proof_kit::Random;
 use proof_kit::random::Stream;
 use raft_driver::GroupId;
 use raft_driver::server::host::{Host, Placement};
-use raft_driver::server::{Call, Error, Status, Stop};
+use raft_driver::server::{Alarm, Call, Error, Status, Stop};
 use raft_driver::testing::{Chaos, SimulatedDirectory};
 
 use super::truth::{Flaw, Truth};
@@ -74,6 +76,8 @@ struct Run {
     retiring: Option<(Call<()>, u64)>,
     /// A yes reserves nothing, so a run deletes either single members or whole disks.
     renews: bool,
+    /// Whether a restart upgrades its host.
+    rolls_out: bool,
     truth: Truth,
     coverage: BTreeMap<&'static str, u64>,
 }
@@ -90,6 +94,7 @@ impl Run {
         let mut random = Random::new(seed, Stream::Faults);
         let budget = random.pick(&[0, 100 << 10, 64 << 20]);
         let mut world = World::with(INITIAL_HOSTS, seed, move |it| it.memory_bytes_max(budget));
+        world.outside.lock().unwrap().faulty_host = (flaw == Some(Flaw::LocalValue)).then_some(1);
         for call in GROUPS.map(|name| create(&world.host(1), name)) {
             world.block_on(call).unwrap();
         }
@@ -123,6 +128,7 @@ impl Run {
             seen: BTreeSet::new(),
             retiring: None,
             renews: seed % 3 == 2,
+            rolls_out: seed % 2 == 1,
             truth: Truth::new(frame_delay_max, flaw),
             coverage: BTreeMap::new(),
         }
@@ -235,7 +241,10 @@ impl Run {
                 Stop::Storage(_, why) => why.contains("power"),
                 _ => false,
             };
-            assert!(status.stop.as_ref().is_none_or(is_expected), "{status:?}");
+            let has_cause = status.stop.as_ref().is_none_or(is_expected);
+            assert!(has_cause, "a stop without a cause: {status:?}");
+            let has_differed = status.alarms.contains(&Alarm::StatesDiffer);
+            self.count("difference in a rollout", has_differed.into());
         }
     }
 
@@ -249,6 +258,9 @@ impl Run {
     fn restart(&mut self, id: u64) {
         self.note_counters(id);
         self.world.kill(id);
+        if self.rolls_out {
+            self.world.outside.lock().unwrap().upgraded.insert(id);
+        }
         self.world.restart(id);
     }
 
@@ -272,7 +284,7 @@ impl Run {
             self.world.run_for(SECOND / 4);
         }
         assert!(self.is_whole(), "no recovery {:?}", *self.world);
-        self.world.fall_asleep();
+        self.world.finish_comparisons();
     }
 
     fn check(&mut self) {
@@ -298,6 +310,8 @@ impl Run {
                 ))
                 .unwrap();
                 assert!(status.members.iter().all(|it| it.is_voter) && status.members.len() == 3);
+                let is_agreed = status.verification.as_ref().map(|it| it.is_unanimous());
+                assert_eq!(is_agreed, Some(true), "{name} at host {id}: {status:?}");
                 copies.insert((status.cluster.unwrap(), self.world.block_on(read).unwrap()));
             }
             assert_eq!(copies.len(), 1, "the members of {name} differ");
@@ -392,6 +406,7 @@ fn hosts_keep_their_invariants_under_faults() {
         "cut-off host",
         "emptied when allowed",
         "renew",
+        "difference in a rollout",
     ] {
         assert!(reached.contains(case), "no run has reached {case:?}");
     }
@@ -410,6 +425,15 @@ fn false_health_and_a_guard_that_trusts_the_catalog_are_caught() {
         let text = failure.expect(expected).downcast::<String>().unwrap();
         assert!(text.starts_with(expected), "{text}");
     }
+}
+
+#[slow]
+#[test]
+fn the_stop_of_a_healthy_member_is_caught() {
+    let flaw = Some(Flaw::LocalValue);
+    let failure = (0..SEEDS).find_map(|seed| catch_unwind(|| run(seed, flaw)).err());
+    let text = failure.unwrap().downcast::<String>().unwrap();
+    assert!(text.contains("differs from that of a majority"), "{text}");
 }
 
 /// A group that is created on the new disk would lose that voter with it.

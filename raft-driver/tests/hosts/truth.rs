@@ -16,6 +16,8 @@ pub(super) enum Flaw {
     AlwaysReady,
     /// The operator empties a disk whenever a host says that all groups have settled.
     TrustsTheCatalog,
+    /// The snapshots of one host have a local value, so its healthy members are outvoted.
+    LocalValue,
 }
 
 pub(super) struct Truth {
@@ -63,7 +65,9 @@ impl Truth {
         match self.flaw {
             Some(Flaw::AllSound) => Health::new(voters.map(|(id, _)| (*id, true))),
             Some(Flaw::NoneSound) => Health::new(voters.map(|(id, _)| (*id, false))),
-            Some(Flaw::TrustsTheCatalog | Flaw::AlwaysReady) | None => status.health.clone(),
+            Some(Flaw::TrustsTheCatalog | Flaw::AlwaysReady | Flaw::LocalValue) | None => {
+                status.health.clone()
+            }
         }
     }
 

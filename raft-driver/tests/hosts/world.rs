@@ -35,6 +35,15 @@ pub(super) struct Data {
     pub(super) numbers: Vec<u64>,
     pub(super) kept: Vec<String>,
     applied: u64,
+    /// Only the snapshots of the next release have this.
+    #[serde(flatten)]
+    added: Option<Added>,
+}
+
+/// A field that the next release adds to its snapshots, without a new `VERSION`.
+#[derive(Clone, Serialize, Deserialize)]
+struct Added {
+    count: usize,
 }
 
 /// What lies outside the hosts.
@@ -46,11 +55,17 @@ pub(super) struct Outside {
     pub(super) numbers: BTreeMap<(u64, String), u32>,
     /// The replicas that fail at their next command.
     pub(super) broken: BTreeSet<u32>,
+    /// The hosts that run the next release from their next start on.
+    pub(super) upgraded: BTreeSet<u64>,
+    /// The host whose snapshots differ from those of the others, once they have a number.
+    pub(super) faulty_host: Option<u64>,
 }
 
 pub(super) struct Ledger<const ON_DISK: bool = false> {
     pub(super) data: Data,
     number: u32,
+    is_upgraded: bool,
+    is_faulty: bool,
     outside: Arc<Mutex<Outside>>,
 }
 
@@ -63,6 +78,8 @@ impl<const ON_DISK: bool> Ledger<ON_DISK> {
             Ok(Ledger {
                 data: locked.disks.get(&number).cloned().unwrap_or_default(),
                 number,
+                is_upgraded: locked.upgraded.contains(&replica.host()),
+                is_faulty: locked.faulty_host == Some(replica.host()),
                 outside: Arc::clone(&outside),
             })
         }
@@ -89,7 +106,12 @@ impl<const ON_DISK: bool> StateMachine for Ledger<ON_DISK> {
     }
 
     fn freeze(&self) -> Data {
-        self.data.clone()
+        let mut data = self.data.clone();
+        let count = data.numbers.len();
+        data.added = self.is_upgraded.then_some(Added { count });
+        data.kept
+            .extend((self.is_faulty && count > 0).then(String::new));
+        data
     }
 
     fn restore(&mut self, data: Data) -> io::Result<()> {
@@ -215,6 +237,13 @@ impl World {
         });
         // The catalog's own group is not counted.
         self.run_for(2 * SECOND);
+    }
+
+    /// Waits until the comparisons after all starts and commands have ended, and the groups sleep.
+    #[track_caller]
+    pub(super) fn finish_comparisons(&mut self) {
+        self.run_for(62 * SECOND);
+        self.fall_asleep();
     }
 
     #[track_caller]

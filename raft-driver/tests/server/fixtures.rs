@@ -142,6 +142,10 @@ fn the_files_restored_and_diverged_keep_their_bytes() {
     node_io::file::store(&mut folder, "diverged", b"contradicted").unwrap();
     let refused = site.builder(1).join(&site.all[..3], Ledger::default());
     assert_says(refused.unwrap_err(), "the others have lost");
+
+    node_io::file::store(&mut folder, "diverged", b"suspect").unwrap();
+    let suspect = site.builder(1).join(&site.all[..3], Ledger::default());
+    assert!(suspect.is_ok(), "any other word refuses the start");
 }
 
 #[test]

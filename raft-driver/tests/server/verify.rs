@@ -108,15 +108,15 @@ fn without_a_majority_for_one_digest_no_member_stops() {
 }
 
 #[test]
-fn the_default_digest_ignores_the_order_of_maps_and_only_reports() {
+fn the_default_digest_ignores_the_order_of_maps_and_stops_a_member_that_differs() {
     let mut cluster = filled(3, |id| Unordered {
         error: u64::from(id == 3),
         ..Unordered::default()
     });
-    let found = verify(&mut cluster, 3);
+    let found = verify(&mut cluster, 1);
     assert_eq!((found.agreeing, found.differing), (ids(&[1, 2]), ids(&[3])));
-    cluster.run_for(5 * SECOND);
-    assert_eq!(cluster.running(), [1, 2, 3]);
+    cluster.run_for(SECOND);
+    assert_eq!(cluster.running(), [1, 2]);
 }
 
 #[test]
@@ -173,9 +173,8 @@ fn the_leader_verifies_at_its_interval() {
     assert!(cluster.handle(1).status().last_index <= status.last_index + 3);
 }
 
-/// The end of a member's summary after a verification: the hash, its kind, and that no later one is
-/// being computed.
-fn sent_digest<S: InMemory>(mut cluster: Cluster<S>) -> Vec<u8> {
+/// The part of a member's summary after a verification that has the two hashes and their kind.
+fn sent_digest<S: InMemory>(mut cluster: Cluster<S>) -> (u64, u64, bool) {
     assert!(verify(&mut cluster, 1).is_unanimous());
     cluster.run_for(SECOND);
     let mut summary = Vec::new();
@@ -184,18 +183,20 @@ fn sent_digest<S: InMemory>(mut cluster: Cluster<S>) -> Vec<u8> {
         summary = frames.find(|it| it[0] == 11).unwrap_or_default().to_vec();
         !summary.is_empty()
     });
-    summary.split_off(summary.len() - 12)
+    // After the format, the member's part in comparisons and the tag of its digest.
+    let before = summary.windows(5).position(|it| it == [1, 1, 3, 0, 1]);
+    postcard::from_bytes(&summary[before.unwrap() + 5..]).unwrap()
 }
 
-/// Members of different releases compare their digests.
+/// Members of different builds compare their digests.
 #[test]
 fn digests_never_change() {
     let sent = [
         sent_digest(filled(2, |_| exact(0))),
         sent_digest(filled(2, |_| Unordered::default())),
     ];
-    let exact = [1, 189, 249, 182, 195, 149, 186, 238, 136, 71, 1, 0];
-    let by_default = [1, 198, 246, 162, 189, 249, 210, 157, 199, 33, 0, 0];
+    let exact = (5121078560079854781, 5121078560079854781, true);
+    let by_default = (4892403338627951182, 4892403338627951182, false);
     assert_eq!(sent, [exact, by_default]);
 }
 

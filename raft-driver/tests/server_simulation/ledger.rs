@@ -4,13 +4,14 @@
 //! order of all calls is known, and linearizability needs no search.
 
 use std::collections::{BTreeMap, HashMap};
-use std::io::{self, Read, Write};
+use std::io;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use raft_driver::raft_core::GroupId;
-use raft_driver::server::{Commands, Context, Digest, Frozen, SnapshotReader, StateMachine};
+use raft_driver::server::{Commands, Context, Digest, Frozen, StateMachine};
+use serde::{Deserialize, Serialize};
 
 use super::Invariant;
 
@@ -21,7 +22,7 @@ pub(super) type Command = (u64, Option<u64>, String);
 pub(super) const BONUS: char = '+';
 
 /// The part of the state that is the same in all versions of the program.
-#[derive(Clone, Copy, PartialEq, Default, Debug)]
+#[derive(Clone, Copy, PartialEq, Default, Debug, Serialize, Deserialize)]
 pub(super) struct Tally {
     pub(super) count: u64,
     /// A hash of the ids of all commands, in order.
@@ -30,7 +31,7 @@ pub(super) struct Tally {
 }
 
 /// The whole state.
-#[derive(Clone, Copy, PartialEq, Default, Debug)]
+#[derive(Clone, Copy, PartialEq, Default, Debug, Serialize, Deserialize)]
 pub(super) struct State {
     pub(super) tally: Tally,
     /// The commands with a [`BONUS`], and one more for each under the rule of version 1.
@@ -85,6 +86,8 @@ pub(super) struct Oracle {
     pub(super) snapshot_bytes: usize,
     /// The new program follows its new rule, whatever version is committed.
     pub(super) ignores_version: bool,
+    /// The snapshots of node 1 have a value that the others lack.
+    pub(super) has_local_value: bool,
     pub(super) history: Arc<Mutex<History>>,
 }
 
@@ -198,6 +201,11 @@ impl<const VERSION: u8> Ledger<VERSION> {
         self.store(|disk| disk.written = state);
     }
 
+    fn padding(&self, tally: Tally) -> String {
+        let digit = (tally.hash % 10).to_string();
+        digit.repeat(self.oracle.snapshot_bytes)
+    }
+
     fn store(&self, change: impl FnOnce(&mut Disk)) {
         if self.oracle.is_on_disk {
             change(self.oracle.history().disks.entry(self.node).or_default());
@@ -210,7 +218,12 @@ impl<const VERSION: u8> StateMachine for Ledger<VERSION> {
     type Answer = u64;
     type Snapshot = Padded;
     const VERSION: u8 = VERSION;
-    const DIGEST: Option<Digest<Padded>> = Some(Frozen::write);
+    /// The old program has the default digest, and the new one its own.
+    const DIGEST: Option<Digest<Padded>> = if VERSION == 0 {
+        None
+    } else {
+        Some(|frozen, out| (frozen.state, frozen.local).write(out))
+    };
 
     fn apply(&mut self, (id, key, padding): Command, context: &Context) -> u64 {
         let State { tally, bonuses, .. } = self.state;
@@ -242,11 +255,23 @@ impl<const VERSION: u8> StateMachine for Ledger<VERSION> {
     }
 
     fn freeze(&self) -> Padded {
-        Padded(self.state, self.oracle.snapshot_bytes)
+        let tally = self.state.tally;
+        let mut set = [tally.count, tally.hash, tally.index].to_vec();
+        set.rotate_left(self.node as usize % 3);
+        let is_odd = self.oracle.has_local_value && self.node == 1;
+        Padded {
+            state: self.state,
+            set,
+            local: if is_odd { tally.count } else { 0 },
+            padding: self.padding(tally),
+        }
     }
 
-    fn restore(&mut self, Padded(state, _): Padded) -> io::Result<()> {
-        self.set(state);
+    fn restore(&mut self, snapshot: Padded) -> io::Result<()> {
+        if snapshot.padding != self.padding(snapshot.state.tally) {
+            return Err(io::Error::other("the padding is wrong"));
+        }
+        self.set(snapshot.state);
         Ok(())
     }
 
@@ -281,7 +306,6 @@ impl StateMachine for Batched {
     type Command = Command;
     type Answer = u64;
     type Snapshot = Padded;
-    const DIGEST: Option<Digest<Padded>> = Some(Frozen::write);
 
     fn apply(&mut self, _: Command, _: &Context) -> u64 {
         unreachable!("a node calls only `apply_batch`")
@@ -333,41 +357,15 @@ impl Deref for Batched {
     }
 }
 
-/// A state, and the number of bytes that follow it in a snapshot.
-pub(super) struct Padded(State, usize);
-
-impl Frozen for Padded {
-    fn write(self, out: &mut dyn Write) -> io::Result<()> {
-        let Padded(
-            State {
-                tally,
-                bonuses,
-                has_first_data,
-            },
-            len,
-        ) = self;
-        let Tally { count, hash, index } = tally;
-        (count, hash, index, bonuses, has_first_data, len).write(out)?;
-        out.write_all(&vec![hash as u8; len])
-    }
-
-    fn read(mut snapshot: SnapshotReader) -> io::Result<Self> {
-        let (count, hash, index, bonuses, has_first_data, len) = snapshot.value()?;
-        let mut padding = Vec::new();
-        let tally = Tally { count, hash, index };
-        snapshot.read_to_end(&mut padding)?;
-        match padding == vec![hash as u8; len] {
-            true => Ok(Padded(
-                State {
-                    tally,
-                    bonuses,
-                    has_first_data,
-                },
-                len,
-            )),
-            false => Err(io::Error::other("the padding is wrong")),
-        }
-    }
+/// A snapshot.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Padded {
+    state: State,
+    /// Stands for a hash set: each node has its own order.
+    set: Vec<u64>,
+    /// Zero, except for a planted bug.
+    local: u64,
+    padding: String,
 }
 
 /// The command at this position of a history.

@@ -138,6 +138,7 @@ impl World {
             is_on_disk: plan.is_on_disk,
             snapshot_bytes: plan.snapshot_bytes,
             ignores_version: options.flaw == Some(Flaw::EarlyRule),
+            has_local_value: options.flaw == Some(Flaw::LocalValue),
             ..Oracle::default()
         };
         if plan.operations.contains(&Operation::ExistingData) {
@@ -231,6 +232,8 @@ impl World {
             status.snapshot_index < matched.value() && matched < base
         };
         let is_lending = status.members.iter().any(|member| is_lent(member.id));
+        let is_agreed = status.verification.is_some_and(|it| it.agreeing.len() > 1);
+        self.coverage.add("digests agreed", is_agreed.into());
         let is_cut =
             status.snapshot_index == 0 && status.last_index > base.value() && base.value() > 0;
         self.coverage

@@ -189,8 +189,12 @@ impl<S: StateMachine> App for Typed<S> {
     }
 
     fn digest(&self) -> Hasher {
-        let state = self.state.freeze();
-        Box::new(move |storage| digest::of(state, S::DIGEST, storage))
+        // `freeze` cannot change the state, so its panic only fails the digest.
+        let frozen = catch_unwind(AssertUnwindSafe(|| self.state.freeze()));
+        Box::new(move |storage| {
+            let state = frozen.unwrap_or_else(|panic| resume_unwind(panic));
+            digest::of(state, S::DIGEST, storage)
+        })
     }
 
     fn freeze(&mut self, content: Content) -> Result<Export, Stop> {

@@ -76,6 +76,11 @@ pub(crate) enum Note {
     Floor(u8),
     /// Each member computes a digest of its state at this entry.
     Verify,
+    /// The same, but no caller has asked for it. The number counts the earlier attempts that a
+    /// member has deferred. It is stored as `Floor(0)` followed by that number, so that release 8
+    /// takes it for an empty entry.
+    #[serde(skip)]
+    Compare(u8),
 }
 
 /// Which releases can continue past a note.
@@ -173,7 +178,10 @@ fn read_internal(mut rest: &[u8]) -> Option<Body<'static>> {
             },
             change,
         },
-        (_, note) => Body::Note(postcard::from_bytes(note).ok()?),
+        (_, note) => Body::Note(match postcard::take_from_bytes(note).ok()? {
+            (Note::Floor(0), &[retries]) => Note::Compare(retries),
+            (note, _) => note,
+        }),
     })
 }
 
@@ -227,7 +235,11 @@ pub(crate) fn note(note: Note, readers: Readers) -> Vec<u8> {
         put(&mut payload, 0, &[NOTE]);
     }
     // Cannot fail: postcard can encode every note.
-    postcard::to_extend(&note, payload).unwrap_or_default()
+    let encoded = match note {
+        Note::Compare(retries) => postcard::to_extend(&(Note::Floor(0), retries), payload),
+        Note::Floor(_) | Note::Verify => postcard::to_extend(&note, payload),
+    };
+    encoded.unwrap_or_default()
 }
 
 /// Returns the membership change in a payload, with its cluster id and the leader's verdict.
@@ -293,4 +305,15 @@ fn verdicts_keep_their_bytes() {
     assert!(change_in(&payload) == Some((Change::Remove(5), group, Verdict::Postponed)));
     set_verdict(&mut payload, group, Verdict::Enlarged);
     assert_eq!(payload[HEADER_BYTES + 8], 3);
+}
+
+#[test]
+fn a_comparison_is_stored_as_an_empty_entry_with_one_more_byte() {
+    let payload = note(Note::Compare(2), Readers::All);
+    let empty = note(Note::Floor(0), Readers::All);
+    assert_eq!(payload, [&empty[..], &[2]].concat());
+    assert!(matches!(note_in(&payload), Some(Note::Compare(2))));
+    // Release 8 decodes a note in this way.
+    let old = postcard::from_bytes(&payload[payload.len() - 3..]);
+    assert!(matches!(old, Ok(Note::Floor(0))));
 }

@@ -155,7 +155,9 @@ fn work((mutex, wakeup): &(Mutex<State>, Condvar), channels: &Channels, usual: u
             if has_more {
                 wakeup.notify_one();
             }
-            let done = task.run();
+            let began = std::time::Instant::now();
+            let mut done = task.run();
+            done.note_duration(began.elapsed());
             // Count it first, so that the task that follows from it finds the pool idle.
             lock(mutex).ended += 1;
             channels.post_done(done);

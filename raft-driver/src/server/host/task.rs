@@ -5,6 +5,7 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
 use super::journal::Journal;
 use crate::server::Stop;
@@ -84,6 +85,13 @@ impl Task {
             | Task::Opened(slot, _)
             | Task::Close(slot, _)
             | Task::Closed(slot) => Some(*slot),
+        }
+    }
+
+    /// Records how long the task has run. A replica paces its comparisons of states by that.
+    pub(crate) const fn note_duration(&mut self, duration: Duration) {
+        if let Task::Job(_, job) = self {
+            job.took = job.took.saturating_add(duration);
         }
     }
 

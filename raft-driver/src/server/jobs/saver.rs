@@ -114,7 +114,11 @@ impl Saver {
                 Ok(()) => answer(&reply, ()),
                 Err(error) => reply.fail(Error::Backup(format!("{:?}: {error}", backup.path))),
             },
-            Some(Task::Digest(hash, index)) => self.digested = Some((index, hash(&self.storage))),
+            Some(Task::Digest(hash, index)) => {
+                // Nobody may have asked for this digest, so a panic of the state only fails it.
+                let hashes = catch_panic(|| Ok(hash(&self.storage))).unwrap_or_else(panicked);
+                self.digested = Some((index, hashes));
+            }
             Some(Task::Prune(last, needed)) => self.prune(last, &needed),
             None => {}
         }
@@ -200,8 +204,8 @@ impl Saver {
     }
 }
 
-/// The result of a snapshot at which the state has panicked.
-fn panicked(stop: Stop) -> io::Result<Snapshot> {
+/// The result of a snapshot or a digest at which the state has panicked.
+fn panicked<T>(stop: Stop) -> io::Result<T> {
     Err(io::Error::other(match stop {
         Stop::Panicked(text) => format!("the state machine has panicked with {text:?}"),
         stop => stop.to_string(),

@@ -80,8 +80,8 @@ impl Replica {
         }
     }
 
-    /// Returns the timeout errors of the calls that wait for a log position or for a member that
-    /// lags. The map is keyed by each call's [`address`].
+    /// Returns the timeout errors of the calls that wait for a log position, a comparison or a
+    /// member that lags. The map is keyed by each call's [`address`].
     fn specific_errors(&self) -> BTreeMap<*const (), Error> {
         let Some(raft) = self.raft() else {
             return BTreeMap::new();
@@ -100,6 +100,10 @@ impl Replica {
         let lagging = |reply| (address(reply), Error::Unavailable(Waiting::CatchingUp));
         reads
             .chain(self.membership.postponed().map(lagging))
+            .chain(
+                self.uncompared_stop_checks(raft)
+                    .map(|(reply, error)| (address(reply), error)),
+            )
             .collect()
     }
 
@@ -131,5 +135,6 @@ impl Replica {
         self.store.quota.purge();
         self.reads.purge();
         self.applying.purge();
+        self.verifier.purge();
     }
 }

@@ -48,17 +48,25 @@ impl Replica {
                         let reply = proposal.map(|proposal| proposal.reply);
                         // A note's call is answered here or by the verifier, not by the state.
                         batch.push_command(&entry, None);
+                        let index = entry.id.index;
+                        let (verifier, is_saving) =
+                            (&mut self.verifier, self.store.is_saving_state());
                         match note {
-                            Note::Verify => self.verifier.begin(env, entry.id.index, reply, batch),
+                            Note::Verify => {
+                                verifier.handle_verify(env, (index, reply), is_saving, batch)
+                            }
+                            Note::Compare(retries) => {
+                                verifier.handle_compare(env, (index, retries), is_saving, batch);
+                                reply.iter().for_each(|reply| answer(reply, ()));
+                            }
                             Note::Floor(version) => {
                                 if version > self.membership.roster.floor {
-                                    let index = entry.id.index;
                                     log!(info, env, "version {version} is committed at {index}");
                                 }
                                 self.membership.roster.raise_floor(version);
                                 // `ok_to_stop` commits such a note, and waits until the status
                                 // summaries of the other members show its index.
-                                env.peers.awaited = entry.id.index;
+                                env.peers.awaited = index;
                                 reply.iter().for_each(|reply| answer(reply, ()));
                             }
                         }

@@ -1,8 +1,12 @@
 //! Stops a member whose state has diverged from that of the others. A marker file keeps it stopped,
-//! because a restart would not repair its state.
+//! because a restart alone would not repair its state.
 //!
 //! There are two causes. Either a comparison of digests shows that a majority has another state, or
 //! a leader's log or snapshot contradicts an entry that this node has committed.
+//!
+//! Without `DIGEST` the node may have been wrong to stop, or a corrected program may rebuild the
+//! right state from the log. So such a member starts again, but its state is *suspect*. It votes and
+//! stores the log, and serves no call and no snapshot until a majority has the same digest.
 //!
 //! A contradiction happens only if some member has started from an older copy of its directory.
 //! This node may then have the only copy of some commands, and its reads would be wrong.
@@ -14,15 +18,17 @@ use quorum::NodeId;
 use raft_core::{DropReason, LogIndex, Snapshot};
 
 use crate::files::snapshots::file_of;
+use crate::server::apply::applier::Format;
 use crate::server::format::terms::Terms;
 use crate::server::prelude::*;
 use crate::server::report::advice::Cure;
 use crate::server::storage::Storage;
 use crate::server::{Machine, Reason, Stop};
 
-/// The marker file. It is empty if a comparison of digests has failed, and otherwise holds the word
-/// `contradicted`.
+/// The marker file. It is empty if a comparison by `DIGEST` has failed. It holds the word `suspect`
+/// if another comparison has, and otherwise the word `contradicted`.
 const FILE: &str = "diverged";
+const SUSPECT: &[u8] = b"suspect";
 const CONTRADICTED: &[u8] = b"contradicted";
 
 /// Checks for contradictions, and manages the marker file.
@@ -36,6 +42,8 @@ pub(super) struct Divergence {
     /// Whether a leader's log has conflicted with the entries up to `applied_at_start`. That proves
     /// nothing yet, because the leader may be from before the term that committed them.
     is_in_doubt: bool,
+    /// Whether the node has stopped for a comparison, and none has agreed since.
+    pub(super) is_suspect: bool,
 }
 
 impl Divergence {
@@ -49,28 +57,37 @@ impl Divergence {
             },
             applied_at_start: None,
             is_in_doubt: false,
+            is_suspect: false,
         }
     }
 
-    /// Refuses a directory whose node has stopped for a divergence.
-    pub(super) fn check_start(&mut self) -> io::Result<()> {
+    /// Refuses a directory whose node has stopped for a divergence, or notes that its state is
+    /// suspect. `compares_states` says whether this start takes part in comparisons by itself.
+    pub(super) fn check_start(&mut self, compares_states: bool) -> io::Result<()> {
         if self.storage.len(FILE)?.is_none() {
             return Ok(());
         }
         let reason = match file::load(&mut self.storage, FILE) {
             Ok(Some(cause)) if cause.is_empty() => Reason::Outvoted,
+            // No comparison would ever clear the state.
+            Ok(Some(cause)) if cause == SUSPECT && !compares_states => return self.forget(),
+            Ok(Some(cause)) if cause == SUSPECT => {
+                self.is_suspect = true;
+                return Ok(());
+            }
             Ok(_) | Err(_) => Reason::Contradicted,
         };
         Err(reason.into_error(io::ErrorKind::InvalidData))
     }
 
-    /// Removes the marker file after a recovery, since the new cluster has no other state to differ
-    /// from.
+    /// Removes the marker file: once a comparison has agreed, or after a recovery, since the new
+    /// cluster has no other state to differ from.
     pub(super) fn forget(&mut self) -> io::Result<()> {
         if self.storage.len(FILE)?.is_some() {
             self.storage.remove(FILE)?;
             self.storage.sync_names()?;
         }
+        self.is_suspect = false;
         Ok(())
     }
 
@@ -87,9 +104,16 @@ impl Divergence {
 
     /// Marks the directory and returns the reason to stop, after this node's digest at `index` has
     /// differed from that of a majority.
-    pub(super) fn stop_outvoted(&mut self, index: u64) -> Stop {
-        let why = Reason::Outvoted.explain(self.cure);
-        self.stop(b"", format!("at index {index}, {why}"))
+    pub(super) fn stop_outvoted(&mut self, index: u64, format: Format) -> Stop {
+        let why = format!("at index {index}, {}", Reason::Outvoted.explain(self.cure));
+        if format.has_exact_digest {
+            return self.stop(b"", why);
+        }
+        let why = format!(
+            "{why}; a restart with a corrected program may also be enough, because the node serves \
+             again once a comparison agrees"
+        );
+        self.stop(SUSPECT, why)
     }
 
     /// Marks the directory and returns the reason to stop, after node `by` has contradicted a

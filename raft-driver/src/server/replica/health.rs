@@ -96,7 +96,10 @@ impl Replica {
         let deleted = vitals
             .is_directory_deleted
             .then_some((LogIndex::ZERO, "has lost its directory"));
-        if let Some((index, trouble)) = late.or(deleted) {
+        // Such a leader sends no snapshot, which a member may need before it can be compared.
+        let is_suspect = self.verifier.divergence.is_suspect;
+        let suspect = is_suspect.then_some((LogIndex::ZERO, "has a state that may be wrong"));
+        if let Some((index, trouble)) = late.or(deleted).or(suspect) {
             // Transfer leadership only to a voter that has applied the overdue entries. If every
             // member is stuck on the same command, another leader would not help.
             let has_applied_batch = |node| {

@@ -142,6 +142,7 @@ impl Hosted {
         replica.store.may_export = false;
         replica.store.replaces_copies = true;
         replica.store.drop_unindexed();
+        replica.verifier.schedule.stagger(slot);
 
         Ok(Box::new(Hosted {
             replica,

@@ -27,6 +27,10 @@ impl Replica {
     pub(crate) fn handle_mail(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
         self.env.now = now;
         let (request, reply, timeout) = match mail {
+            mail if self.verifier.must_hold(&mail) => {
+                self.verifier.hold_call(mail);
+                return Ok(());
+            }
             Mail::Call(request, reply, timeout) => (request, reply, timeout),
             Mail::Commands(bundle, timeout) => {
                 self.offer(Queued::Bundle(bundle), timeout.into());
@@ -108,7 +112,7 @@ impl Replica {
                             env.shared.open_calls().remove_deadline(reply);
                         }
                         Output::Digest(_, index) => {
-                            self.verifier.handle_frozen(env, *index);
+                            self.verifier.handle_frozen(env, *index, job.took.into());
                         }
                         Output::Snapshot(_) => {}
                     }
@@ -121,9 +125,9 @@ impl Replica {
                 self.admission.note_stored();
             }
             (Work::Save(mut saver), _) => {
-                if let Some((index, hash)) = saver.digested.take() {
+                if let Some(digested) = saver.digested.take() {
                     self.verifier
-                        .handle_digested(env, index, hash.map(|hashes| hashes.ordered));
+                        .handle_digested(env, digested, job.took.into());
                     self.report.next_review = env.now;
                 }
                 self.store.handle_saved(env, saver);

@@ -272,7 +272,7 @@ impl Replica {
         // A diverged node must not rejoin its cluster, but its data may still be recovered or
         // salvaged.
         if !(is_new || origin.is_recovering() || matches!(parts.mode, StartMode::Salvage)) {
-            divergence.check_start()?;
+            divergence.check_start(format.is_comparable && settings.compares_states)?;
         }
         origin.check_owner(&*state.app)?;
         if let (StartMode::Restore(path), false) = (&parts.mode, is_new) {
@@ -368,8 +368,6 @@ impl Replica {
         saver.read_back_bytes_max = settings.read_back_bytes_max;
         let quota = Quota::new(&settings, &*state.app)?;
         divergence.applied_at_start = applied_at_start;
-        let mut verifier = Verifier::new(divergence);
-        verifier.replayed = last;
         let own_shared = || Arc::new(Shared::new(parts.id, settings.queue_bytes_max));
         let mut replica = Replica {
             admission,
@@ -411,10 +409,10 @@ impl Replica {
             membership: Membership::new(state.roster, origin.addresses.clone()),
             floor: Default::default(),
             preference: Default::default(),
-            verifier,
+            verifier: Verifier::new(divergence, last),
             vitals: Default::default(),
             stop_checks: Vec::new(),
-            report: Report::new(seeds.into_iter().filter(|seed| *seed != parts.id)),
+            report: Report::new(seeds.into_iter().filter(|seed| *seed != parts.id), last),
             pacing: Pacing::default(),
             closing: None,
             origin,

@@ -250,7 +250,7 @@ impl Outgoing {
     ) {
         let Some(matched) = raft
             .matched(to)
-            .filter(|_| !self.transfers.contains_key(&to))
+            .filter(|_| !self.transfers.contains_key(&to) && !store.withholds_snapshots)
         else {
             return;
         };

@@ -7,9 +7,10 @@
 //! summary is accepted, because this node may have missed a promotion.
 //!
 //! A message is the byte [`KIND`], then a [`Summary`] encoded by postcard, then its fields
-//! `unheard` and `priority`. Those two are left out if they are empty and nothing follows, and
-//! later releases may append more. Release 3 drops summaries and sends none, so a member without a
-//! summary may be down, or may run that release.
+//! `unheard`, `priority` and `announcement`. Release 8 takes any byte after `unheard` for the
+//! priority. So a missing priority is sent as zero, which never attracts the leadership. Release 3
+//! drops summaries and sends none, so a member without a summary may be down, or may run that
+//! release.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -22,11 +23,12 @@ use serde::{Deserialize, Serialize};
 use super::Replica;
 use super::contacts::Contacts;
 use super::env::Env;
-use super::verify::Digested;
+use super::verify::announcement::Announcement;
 use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::NetworkAlarm;
+use crate::server::apply::digest::shape::Shape;
 use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
 
@@ -46,8 +48,10 @@ pub(super) struct Summary {
     pub(super) is_ready: bool,
     /// The longest payload that its log window accepts, or zero if it does not know yet.
     payload_bytes_max: u64,
-    /// The latest digest of its state.
-    pub(super) digested: Digested,
+    /// The index of the latest digest of its state, or zero.
+    pub(super) digested: u64,
+    /// Release 8 has its own kind of digest here. This release sends none, and ignores one.
+    old_digest: (Option<u64>, bool),
     /// Whether it is computing a later digest.
     pub(super) is_digesting: bool,
     /// The set of members from which it has no current summary, or with which it could not connect
@@ -57,6 +61,9 @@ pub(super) struct Summary {
     /// Its priority for leadership, once it [has been ready for a while](super::preference).
     #[serde(skip)]
     pub(super) priority: Option<u8>,
+    /// Its digest, and its part in comparisons. `None` if it runs another release.
+    #[serde(skip)]
+    pub(super) announcement: Option<Announcement>,
     /// Never sent. A host of many groups sets it in a received summary while the sender is down.
     #[serde(skip)]
     pub(super) is_suspected: bool,
@@ -67,6 +74,8 @@ pub(super) struct Summary {
 pub(super) struct Peers {
     /// Each member's latest summary, and when it arrived.
     pub(super) received: BTreeMap<NodeId, (Summary, Instant)>,
+    /// The shapes that have come with those summaries.
+    pub(super) shapes: BTreeMap<NodeId, Shape>,
     /// The last summary that this node has sent, and when the next one is due.
     sent: (Summary, Instant),
     /// An applied index that the journal has kept up with. Paxos applies entries before it has
@@ -128,24 +137,24 @@ pub(super) fn bit_of(raft: &Machine, node: NodeId) -> u64 {
 }
 
 impl Summary {
-    fn read(bytes: &[u8]) -> Option<Self> {
+    fn read(bytes: &[u8]) -> Option<(Self, Option<Shape>)> {
         let (mut summary, rest) = postcard::take_from_bytes::<Summary>(bytes).ok()?;
         let (unheard, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
         summary.unheard = unheard;
-        summary.priority = rest.first().copied();
-        Some(summary)
+        summary.priority = rest.first().copied().filter(|priority| *priority > 0);
+        let (announcement, shape) = rest.get(1..).and_then(Announcement::read).unzip();
+        summary.announcement = announcement;
+        Some((summary, shape.flatten()))
     }
 
-    fn to_bytes(self) -> Vec<u8> {
+    fn to_bytes(self, shape: Option<&Shape>) -> Vec<u8> {
+        let fields = (self, self.unheard, self.priority.unwrap_or(0));
         // Cannot fail: postcard can encode every part of a summary.
-        let written = match (self.unheard, self.priority) {
-            (0, None) => postcard::to_extend(&self, vec![KIND]),
-            (unheard, None) => postcard::to_extend(&(self, unheard), vec![KIND]),
-            (unheard, Some(priority)) => {
-                postcard::to_extend(&(self, unheard, priority), vec![KIND])
-            }
-        };
-        written.unwrap_or_default()
+        let mut bytes = postcard::to_extend(&fields, vec![KIND]).unwrap_or_default();
+        if let Some(announcement) = self.announcement {
+            bytes.extend(announcement.to_bytes(shape.filter(|_| announcement.shows_shape)));
+        }
+        bytes
     }
 }
 
@@ -212,7 +221,7 @@ impl Replica {
 
     /// Stores a summary, if it comes from another member of this cluster.
     pub(super) fn handle_summary(&mut self, from: NodeId, bytes: &[u8]) {
-        let summary = Summary::read(bytes);
+        let (summary, shape) = Summary::read(bytes).unzip();
         if let (None, Some(summary)) = (self.raft(), summary) {
             self.refuse_creation(from, GroupId::new(summary.cluster));
         }
@@ -231,14 +240,20 @@ impl Replica {
             // A member forgets its digest when it restarts. Keep the earlier digest, because a
             // restart does not cure a state that differs.
             if let Some(earlier) = env.peers.latest(from)
-                && (summary.digested, summary.version) == (Digested::default(), earlier.version)
+                && (summary.digested, summary.version) == (0, earlier.version)
+                && let Some(announcement) = &mut summary.announcement
             {
                 summary.digested = earlier.digested;
+                announcement.digest = earlier.announcement.and_then(|earlier| earlier.digest);
             }
+            match shape.flatten() {
+                Some(shape) => env.peers.shapes.insert(from, shape),
+                None => env.peers.shapes.remove(&from),
+            };
 
-            // A new digest or a change of readiness is acted on at once.
+            // A step in a comparison or a change of readiness is acted on at once.
             let before = env.peers.received.insert(from, (summary, env.now));
-            let key_fields = |summary: Summary| (summary.digested, summary.is_ready);
+            let key_fields = |it: Summary| (it.digested, it.announcement, it.is_ready);
             if before.is_none_or(|(before, _)| key_fields(before) != key_fields(summary)) {
                 self.report.next_review = env.now;
             }
@@ -254,9 +269,9 @@ impl Replica {
             return;
         };
 
-        env.peers
-            .received
-            .retain(|node, _| raft.others().any(|other| other == *node));
+        let is_member = |node: &NodeId| raft.others().any(|other| other == *node);
+        env.peers.received.retain(|node, _| is_member(node));
+        env.peers.shapes.retain(|node, _| is_member(node));
         let alarms = env.shared.network().alarms();
         let is_refused = |node| alarms.contains(&NetworkAlarm::CertificateRefused(node));
         let unheard = raft
@@ -271,10 +286,12 @@ impl Replica {
             // keep the largest value seen.
             payload_bytes_max: (raft.payload_bytes_max() as u64)
                 .max(env.peers.sent.0.payload_bytes_max),
-            digested: self.verifier.digested,
+            digested: self.verifier.digested.value(),
+            old_digest: (None, false),
             is_digesting: self.verifier.is_digesting(),
             unheard: unheard.fold(0, |bits, node| bits | bit_of(raft, node)),
             priority: self.preference.offer(env),
+            announcement: Some(self.verifier.announcement(env, raft)),
             is_suspected: false,
         };
 
@@ -294,7 +311,11 @@ impl Replica {
         }
 
         *due = env.now.saturating_add(env.election_min);
-        let bytes = summary.to_bytes();
+        let mut bytes = summary.to_bytes(self.verifier.shape());
+        // Without the shape, a member whose state differs only raises the alarm.
+        if bytes.len() > env.frame.len() {
+            bytes = summary.to_bytes(None);
+        }
         let is_comparing = env.now < env.peers.comparing_until;
         // A new member knows only its leader, which needs its version to choose what to send it.
         let leader = raft.leader().filter(|_| raft.members().next().is_none());
@@ -317,11 +338,19 @@ fn a_summary_keeps_its_bytes() {
         payload_bytes_max: 6,
         ..Summary::default()
     };
-    assert_eq!(summary.to_bytes(), [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0]);
+    let read = |bytes: &[u8]| Summary::read(&bytes[1..]).map(|(summary, _)| summary);
+    // Release 8 leaves out the empty fields at the end.
+    let mut bytes = vec![11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0];
+    assert!(read(&bytes) == Some(summary));
     summary.unheard = 5;
-    assert_eq!(summary.to_bytes(), [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0, 5]);
-    assert!(Summary::read(&summary.to_bytes()[1..]) == Some(summary));
+    bytes.push(5);
+    assert!(read(&bytes) == Some(summary));
+    bytes.push(0);
+    assert_eq!(summary.to_bytes(None), bytes);
+    assert!(read(&bytes) == Some(summary));
+
     summary.priority = Some(200);
-    assert_eq!(summary.to_bytes()[11..], [5, 200]);
-    assert!(Summary::read(&summary.to_bytes()[1..]) == Some(summary));
+    summary.announcement = Some(Announcement::default());
+    assert_eq!(summary.to_bytes(None)[11..], [5, 200, 1, 0, 0, 0, 0, 0, 0]);
+    assert!(read(&summary.to_bytes(None)) == Some(summary));
 }

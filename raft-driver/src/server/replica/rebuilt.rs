@@ -214,7 +214,8 @@ impl StateRebuilder {
                     change,
                 }) => drop(self.roster.apply(group, verdict, &change)),
                 Some(Body::Note(Note::Floor(version))) => self.roster.raise_floor(version),
-                Some(Body::Command { .. } | Body::Note(Note::Verify)) | None => {}
+                Some(Body::Command { .. } | Body::Note(Note::Verify | Note::Compare(_))) | None => {
+                }
             }
             batch.push_command(&entry, None);
         }

@@ -6,7 +6,8 @@
 //! arrived is judged by its replication progress, which only the leader knows.
 //!
 //! That judgement can be seconds old, and an idle disk may hang unnoticed. So a [`StopCheck`]
-//! commits an empty entry, and counts only the voters that have stored and applied it.
+//! commits an empty entry, and counts only the voters that have stored and applied it. It also
+//! waits for the [comparison of states](super::verify) that follows a member's start.
 
 use std::collections::BTreeSet;
 use std::{mem, slice};
@@ -169,6 +170,21 @@ impl Replica {
         self.stop_checks = checks;
     }
 
+    /// The checks that wait for a comparison of states, each with the error for its timeout.
+    pub(super) fn uncompared_stop_checks(
+        &self,
+        raft: &Machine,
+    ) -> impl Iterator<Item = (&Reply, Error)> {
+        self.stop_checks.iter().filter_map(move |check| {
+            let node = self.uncompared_member(raft, check.node)?;
+            let why = format!(
+                "the state of node {node} has not been compared with the others since its start; \
+                 ask again"
+            );
+            Some((&check.reply, Error::NotOkToStop(why)))
+        })
+    }
+
     /// Advances one check: proposes its empty entry, waits for the delivery, and then judges it.
     fn review_stop_check(&mut self, check: &mut StopCheck) {
         let Some(raft) = self.machine.raft() else {
@@ -221,6 +237,8 @@ impl Replica {
         // after that time. Waiting does not help a group that is too small.
         let is_overdue = self.env.since(since) > self.env.summary_age_max();
         match self.judge_stop_check(raft, check, index) {
+            // That member may be about to stop, if its new program has built another state.
+            Ok(()) if self.uncompared_member(raft, check.node).is_some() => {}
             Ok(()) => answer(&check.reply, ()),
             Err(objection) if is_overdue || objection == Objection::SmallGroup => {
                 let why = describe(&self.env, raft, objection);

@@ -104,6 +104,10 @@ pub(super) struct Store {
     /// Whether this group may make a snapshot for a member now. A host of many groups lets only a
     /// few groups do so at a time.
     pub(super) may_export: bool,
+    /// Whether no snapshot may be sent, because this node's state is suspect.
+    pub(super) withholds_snapshots: bool,
+    /// Whether a snapshot is due, and waits for a digest to release its frozen state.
+    is_held_up: bool,
     /// A snapshot was being sent at the last review.
     is_sending: bool,
     /// Whether an export of a state on disk is replaced by a checkpoint as soon as it has been
@@ -152,6 +156,8 @@ impl Store {
             wanted: None,
             is_optional: false,
             may_export: true,
+            withholds_snapshots: false,
+            is_held_up: false,
             is_sending: false,
             replaces_copies: false,
             requests: Vec::new(),
@@ -195,6 +201,15 @@ impl Store {
     /// Whether a frozen state is queued for the save job, or being written by it.
     pub(super) const fn is_writing(&self) -> bool {
         matches!(self.saving, Saving::Writing(_))
+    }
+
+    /// Whether a snapshot holds a frozen state, or is next in line for one.
+    pub(super) const fn is_saving_state(&self) -> bool {
+        self.is_held_up
+            || matches!(
+                self.saving,
+                Saving::Freezing(_, Content::Full, _) | Saving::Writing(Content::Full)
+            )
     }
 
     /// Whether the leader has to append an entry, because a checkpoint needs a later index than the

@@ -1,118 +1,255 @@
 //! Compares the members' states at one index of the log, to detect divergence.
 //!
-//! A `Note::Verify` entry starts a comparison. Each member freezes its state at that entry, hashes
-//! it on the snapshot thread, and puts the digest into its [summaries](super::peers). So each
-//! member compares for itself, and digests take no room in the log. A later entry supersedes an
+//! A note in the log starts a comparison. Each member freezes its state at that entry, hashes it on
+//! the snapshot thread, and [announces](announcement) the digest in its summaries. So each member
+//! reaches its own [verdict], and digests take no room in the log. A later entry supersedes an
 //! earlier one whose digest is unfinished.
 //!
-//! A member stops only if the state machine defines its own digest, and a majority of all voters
-//! has a different one for the same index and version.
+//! `Handle::verify` and the setting `verify_interval` propose a `Note::Verify`. The nodes also
+//! propose a `Note::Compare` by themselves, on a [schedule].
 //!
-//! The replica drives the [`Verifier`] in its periodic housekeeping. It serves `Handle::verify` and
-//! the setting `verify_interval`.
+//! A frozen state may be a whole copy, so a member never holds one for a digest and one for a
+//! snapshot together. A snapshot waits for a digest. A digest cannot wait, because commands go on.
+//! So a member that is saving a snapshot *defers* the comparison, and proposes it again afterwards.
+//! Meanwhile all members put off their routine snapshots.
 
-use std::cmp::Ordering;
+pub(super) mod announcement;
+mod schedule;
+mod verdict;
+
 use std::{io, mem};
 
-use clocks::Instant;
+use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::LogIndex;
-use serde::{Deserialize, Serialize};
 
+use super::Replica;
 use super::divergence::Divergence;
 use super::env::{Env, log};
+use super::peers::Summary;
 use super::proposals::Proposals;
 use crate::server::apply::applier::{Batch, Item};
+use crate::server::apply::digest::Hashes;
 use crate::server::calls::call::{Reply, Slot, answer};
+use crate::server::channels::mailbox::{Mail, Request};
 use crate::server::format::envelope::{self, Note, Readers};
 use crate::server::prelude::*;
-use crate::server::{Error, Machine, Stop, Verification};
+use crate::server::{Error, Machine, Stop, Verification, Waiting};
+use announcement::{Announcement, Deferral, Digest, Start};
+use schedule::{PERIOD, Schedule};
 
-/// A member's digest of its state at an index. Index zero stands for none.
-#[derive(Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
-pub(super) struct Digested {
-    index: u64,
-    /// `None` if the state could not be written.
-    hash: Option<u64>,
-    /// Whether the state machine defines the digest, so that a difference proves a divergence. Only
-    /// digests of the same kind are compared.
-    is_exact: bool,
+/// How often a deferred comparison is proposed again. A member that is still saving then is left
+/// unchecked.
+const RETRIES_MAX: u8 = 3;
+
+/// Which snapshots have to wait for a comparison.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hold {
+    None,
+    /// Those that nobody waits for, because a deferred comparison is about to be repeated.
+    Routine,
+    /// All, because the state is frozen for a digest.
+    All,
+}
+
+/// The latest comparison that this node has taken part in.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Round {
+    /// The index of its entry, or zero if there was none.
+    index: LogIndex,
+    pub(super) began: Instant,
+    /// How many deferred attempts came before it.
+    retries: u8,
+    /// Whether the application has asked for it. A difference in order is then reported too.
+    is_requested: bool,
 }
 
 /// This node's digests, and the calls that wait for a comparison.
 pub(super) struct Verifier {
     /// Stops this node, and keeps it stopped, if its state has diverged.
     pub(super) divergence: Divergence,
-    /// The end of the log when the node started. A `Verify` entry up to here is being replayed, and
-    /// starts no digest unless a caller waits for it.
-    pub(super) replayed: LogIndex,
-    /// The index of the entry whose digest was begun last, and when it was begun.
-    pub(super) begun: (LogIndex, Instant),
-    /// This node's latest finished digest.
-    pub(super) digested: Digested,
+    /// The end of the log when the node started. A note up to here is being replayed, and starts no
+    /// digest unless a caller waits for it.
+    replayed: LogIndex,
+    pub(super) schedule: Schedule,
+    pub(super) round: Round,
+    /// Set while this node has put off the latest round for a snapshot.
+    deferral: Option<Deferral>,
+    /// The index at which the state was last frozen for a digest, or is about to be.
+    frozen: LogIndex,
+    /// The index of the latest digest that has ended, or zero.
+    pub(super) digested: LogIndex,
+    /// That digest, unless the state could not be hashed.
+    hashes: Option<Hashes>,
+    /// How long the latest freeze has taken.
+    freeze_time: Duration,
+    /// How long the latest digest has taken, with its freeze.
+    cost: Duration,
     /// Calls whose entry is not proposed yet.
     unsent: Vec<Reply>,
     /// Calls whose entry is committed, each with the entry's index and the time of its delivery.
     callers: Vec<(LogIndex, Instant, Reply)>,
     /// The call in flight that `verify_interval` has caused.
     periodic: Option<Reply>,
+    /// The call of the `Note::Compare` that this node has in flight.
+    proposal: Option<Reply>,
+    /// The calls that wait while this node's state is suspect.
+    held: Vec<Mail>,
     /// The result of the latest comparison.
     pub(super) latest: Option<Verification>,
 }
 
 impl Verifier {
-    pub(super) fn new(divergence: Divergence) -> Self {
+    /// `replayed` is the end of the log at the start.
+    pub(super) fn new(divergence: Divergence, replayed: LogIndex) -> Self {
         Verifier {
             divergence,
-            replayed: LogIndex::ZERO,
-            begun: Default::default(),
-            digested: Digested::default(),
+            replayed,
+            schedule: Schedule::default(),
+            round: Round::default(),
+            deferral: None,
+            frozen: LogIndex::ZERO,
+            digested: LogIndex::ZERO,
+            hashes: None,
+            freeze_time: Duration::ZERO,
+            cost: Duration::ZERO,
             unsent: Vec::new(),
             callers: Vec::new(),
             periodic: None,
+            proposal: None,
+            held: Vec::new(),
             latest: None,
         }
     }
 
-    /// Whether a digest has been begun and is not finished.
-    pub(super) const fn is_digesting(&self) -> bool {
-        self.begun.0.value() > self.digested.index
+    /// Whether a digest of this node is still to come.
+    pub(super) fn is_digesting(&self) -> bool {
+        self.frozen > self.digested || self.deferral.is_some()
     }
 
-    /// Queues a call of `verify`, for which `propose` then proposes an entry.
+    /// This node's latest digest, as the members get it.
+    fn digest(&self, env: &Env) -> Option<Digest> {
+        self.hashes.as_ref().map(|hashes| Digest {
+            content: hashes.content,
+            ordered: hashes.ordered,
+            is_exact: env.format.has_exact_digest,
+            cost_micros: self.cost.as_micros(),
+        })
+    }
+
+    /// This node's part of its summary.
+    pub(super) fn announcement(&self, env: &Env, raft: &Machine) -> Announcement {
+        Announcement {
+            is_automatic: env.compares_by_itself(),
+            start: self.schedule.announced_start(),
+            deferral: self.deferral,
+            digest: self.digest(env),
+            shows_shape: self.dissenters(env, raft).next().is_some(),
+        }
+    }
+
+    /// Queues a call of `verify`, for which the next review proposes an entry.
     pub(super) fn request(&mut self, reply: Reply) {
         self.unsent.retain(|call| !call.is_done());
         self.unsent.push(reply);
     }
 
-    /// Queues a digest at the delivered entry `index`, in place of any that is still queued.
-    /// `caller` is the call that has proposed the entry, if it was made on this node.
-    pub(super) fn begin(
+    /// Handles a delivered `Note::Verify`. `caller` is the call that has proposed it, if it was made
+    /// on this node. `is_saving` says whether a snapshot needs a frozen state now.
+    pub(super) fn handle_verify(
         &mut self,
         env: &Env,
-        index: LogIndex,
-        caller: Option<Reply>,
+        (index, caller): (LogIndex, Option<Reply>),
+        is_saving: bool,
         batch: &mut Batch,
     ) {
         if index > self.replayed || caller.is_some() {
-            self.begun = (index, env.now);
             self.callers
                 .extend(caller.map(|reply| (index, env.now, reply)));
-            batch.items.retain(|item| !matches!(item, Item::Digest(_)));
-            batch.push(Item::Digest(index));
+            let round = Round {
+                index,
+                began: env.now,
+                retries: 0,
+                is_requested: true,
+            };
+            self.begin(env, round, is_saving, batch);
         }
     }
 
-    /// Lifts the deadlines of the calls up to `index` once the state is frozen, because hashing it
-    /// may take longer than any deadline.
-    pub(super) fn handle_frozen(&self, env: &Env, index: LogIndex) {
+    /// Handles a delivered `Note::Compare`.
+    pub(super) fn handle_compare(
+        &mut self,
+        env: &Env,
+        (index, retries): (LogIndex, u8),
+        is_saving: bool,
+        batch: &mut Batch,
+    ) {
+        let is_requested = !self.callers.is_empty() || (retries > 0 && self.round.is_requested);
+        // A member that catches up would hash its state for each comparison that it has missed.
+        let mut summaries = env.peers.received.values();
+        let is_superseded = summaries.any(|(summary, _)| summary.digested > index.value());
+        // Several members may have deferred the same round, and each proposes it again.
+        let is_duplicate = (1..=self.round.retries).contains(&retries);
+        let is_new = index > self.replayed && !is_superseded && !is_duplicate;
+        if is_new && (is_requested || env.compares_by_itself()) {
+            let round = Round {
+                index,
+                began: env.now,
+                retries,
+                is_requested,
+            };
+            self.begin(env, round, is_saving, batch);
+        }
+    }
+
+    /// Queues a digest in place of any that is still queued, or defers it.
+    fn begin(&mut self, env: &Env, round: Round, is_saving: bool, batch: &mut Batch) {
+        self.round = round;
+        self.schedule.note_round(env);
+        self.deferral = is_saving.then_some(Deferral::Saving);
+        if !is_saving {
+            self.frozen = round.index;
+            batch.items.retain(|item| !matches!(item, Item::Digest(_)));
+            batch.push(Item::Digest(round.index));
+        } else if round.retries < RETRIES_MAX {
+            self.lift_deadlines(env, round.index);
+        } else {
+            let why = "the node kept saving snapshots, and could not freeze its state; call again";
+            self.abandon_round(&Error::Snapshot(why.into()));
+        }
+    }
+
+    /// Gives up a deferred round, and fails the calls that wait for it.
+    fn abandon_round(&mut self, error: &Error) {
+        self.deferral = None;
+        self.schedule.note_abandoned();
+        let frozen = self.frozen;
+        let failed = self.callers.extract_if(.., |(at, ..)| *at > frozen);
+        failed.for_each(|(.., reply)| reply.fail(error.clone()));
+    }
+
+    /// Lifts the deadlines of the calls up to `index`, because saving or hashing a state may take
+    /// longer than any deadline.
+    fn lift_deadlines(&self, env: &Env, index: LogIndex) {
         let served = self.callers.iter().filter(|(at, ..)| *at <= index);
         served.for_each(|(.., reply)| env.shared.open_calls().remove_deadline(reply));
     }
 
-    /// Records this node's digest. If it could not be computed, the calls that wait for it fail.
-    pub(super) fn handle_digested(&mut self, env: &Env, index: LogIndex, hash: io::Result<u64>) {
-        if let Err(error) = &hash {
+    /// Records that the state was frozen at `index`, by a job that has taken `time`.
+    pub(super) fn handle_frozen(&mut self, env: &Env, index: LogIndex, time: Duration) {
+        self.freeze_time = time;
+        self.lift_deadlines(env, index);
+    }
+
+    /// Records this node's digest, which has taken `time`. If it could not be computed, the calls
+    /// that wait for it fail.
+    pub(super) fn handle_digested(
+        &mut self,
+        env: &Env,
+        (index, hashes): (LogIndex, io::Result<Hashes>),
+        time: Duration,
+    ) {
+        if let Err(error) = &hashes {
             log!(
                 warn,
                 env,
@@ -121,19 +258,38 @@ impl Verifier {
             let served = self.callers.extract_if(.., |(at, ..)| *at <= index);
             served.for_each(|(.., reply)| reply.fail(Error::Snapshot(error.to_string())));
         }
-        self.digested = Digested {
-            index: index.value(),
-            hash: hash.ok(),
-            is_exact: env.format.has_exact_digest,
-        };
+        self.digested = index;
+        self.hashes = hashes.ok();
+        self.cost = self.freeze_time.saturating_add(time);
+    }
+
+    /// Whether the summary of any member meets a condition, while the latest round is young enough
+    /// to wait for that member.
+    fn awaits_member(&self, env: &Env, condition: impl Fn(&Summary) -> bool) -> bool {
+        let mut members = env.peers.received.keys();
+        env.since(self.round.began) < PERIOD
+            && members.any(|node| env.summary(*node).is_some_and(&condition))
+    }
+
+    /// Which snapshots have to wait now. `has_waited` says whether a digest has held one up.
+    pub(super) fn hold(&self, env: &Env, has_waited: bool) -> Hold {
+        match self.deferral {
+            _ if self.frozen > self.digested => Hold::All,
+            // The round was deferred for this very snapshot. Otherwise frequent digests could
+            // prevent all snapshots.
+            Some(_) if has_waited => Hold::None,
+            Some(_) => Hold::Routine,
+            None if self.awaits_member(env, |it| it.deferral().is_some()) => Hold::Routine,
+            None => Hold::None,
+        }
     }
 
     /// Proposes an entry for each new call, and on the leader one when `verify_interval` has
     /// passed.
-    pub(super) fn propose(&mut self, env: &Env, raft: &Machine, proposals: &mut Proposals) {
+    fn propose_requested(&mut self, env: &Env, raft: &Machine, proposals: &mut Proposals) {
         let interval = env.settings.verify_interval;
         self.periodic.take_if(|call| call.is_done());
-        if interval.is_some_and(|interval| env.since(self.begun.1) >= interval.into())
+        if interval.is_some_and(|interval| env.since(self.round.began) >= interval.into())
             && raft.is_leader()
             && self.periodic.is_none()
         {
@@ -146,87 +302,34 @@ impl Verifier {
         }
     }
 
-    /// A member's hash, if it is comparable with this node's: of the same index, kind and version.
-    fn hash_of(&self, env: &Env, node: NodeId) -> Option<u64> {
-        let own = self.digested;
-        if node == env.shared.id {
-            return own.hash;
-        }
-        let summary = env.peers.latest(node)?;
-        let theirs = summary.digested;
-        let is_comparable = (theirs.index, theirs.is_exact) == (own.index, own.is_exact);
-        theirs
-            .hash
-            .filter(|_| is_comparable && summary.version == env.format.version)
-    }
-
-    /// Compares the digests that have arrived. Fails if this node has to stop.
-    pub(super) fn compare(&mut self, env: &Env, raft: &Machine) -> Result<(), Stop> {
-        let index = self.digested.index;
-        let Some(own) = self.digested.hash else {
-            return Ok(());
-        };
-
-        // The reference is the hash with the most voters. Ties go to the most members, and then to
-        // the highest hash, so that all members choose alike.
-        let hash_of = |node| self.hash_of(env, node);
-        let votes = |hash| {
-            raft.voters()
-                .filter(|voter| hash_of(*voter) == Some(hash))
-                .count()
-        };
-        let holders = |hash| {
-            raft.nodes()
-                .filter(|node| hash_of(*node) == Some(hash))
-                .count()
-        };
-        let hashes = raft.nodes().filter_map(hash_of);
-        let commonest = hashes.max_by_key(|hash| (votes(*hash), holders(*hash), *hash));
-        let commonest = commonest.unwrap_or(own);
-        let is_outvoted = commonest != own && 2 * votes(commonest) > raft.voters().count();
-
-        let (checked, unchecked) = raft
-            .nodes()
-            .partition::<Vec<_>, _>(|node| hash_of(*node).is_some());
-        let is_common = |node: &NodeId| hash_of(*node) == Some(commonest);
-        let (agreeing, differing) = checked.into_iter().partition(is_common);
-        self.latest = Some(Verification {
-            index,
-            agreeing,
-            differing,
-            unchecked,
-        });
-
-        // Default digests can differ for equal states, so only an exact one stops the node.
-        if !(is_outvoted && self.digested.is_exact) {
-            return Ok(());
-        }
-        Err(self.divergence.stop_outvoted(index))
-    }
-
-    /// Whether a member's digest for the comparison at `index` is worth waiting for. `None` if the
-    /// member is not known to be ready.
-    fn is_expected(&self, env: &Env, raft: &Machine, node: NodeId, index: u64) -> Option<bool> {
-        let summary = env.summary(node)?;
-        match summary.digested.index.cmp(&index) {
-            // The member has a later digest. Wait if this node is still to compute one too.
-            Ordering::Greater => {
-                Some(self.is_digesting() || raft.delivered().value() < summary.digested.index)
+    /// Proposes the comparison that is due by the schedule, or repeats one that this node has
+    /// deferred.
+    fn propose_own(&mut self, env: &Env, proposals: &mut Proposals) {
+        self.proposal.take_if(|call| call.is_done());
+        // Such a member still has a frozen state, of a snapshot or of a digest.
+        let is_occupied = |it: &Summary| it.is_digesting && it.deferral() != Some(Deferral::Saved);
+        let retries = match self.deferral {
+            _ if self.proposal.is_some() => return,
+            Some(Deferral::Saved) if !self.awaits_member(env, is_occupied) => {
+                self.round.retries.saturating_add(1)
             }
-            Ordering::Equal => Some(false),
-            Ordering::Less => {
-                let is_coming = summary.is_digesting || summary.applied < index;
-                summary.is_ready.then_some(is_coming)
-            }
-        }
+            None if self.schedule.due.is_some_and(|due| due <= env.now) => 0,
+            Some(_) | None => return,
+        };
+        let reply = self.proposal.insert(Slot::<()>::new(None)).clone();
+        proposals.push(envelope::note(Note::Compare(retries), Readers::All), reply);
     }
 
-    /// Whether the latest comparison still lacks a digest that a member is going to send.
-    pub(super) fn awaits_digest(&self, env: &Env, raft: &Machine) -> bool {
-        self.latest.as_ref().is_some_and(|latest| {
+    /// Whether a comparison needs summaries to be repeated, or time to pass.
+    pub(super) fn is_busy(&self, env: &Env, raft: &Machine) -> bool {
+        let awaits_digest = |latest: &Verification| {
             raft.others()
                 .any(|node| self.is_expected(env, raft, node, latest.index) == Some(true))
-        })
+        };
+        self.deferral.is_some()
+            || self.schedule.start == Start::Comparing
+            || self.latest.as_ref().is_some_and(awaits_digest)
+            || self.awaits_shape(env, raft)
     }
 
     /// Ends the calls once no running member is still expected to send its digest.
@@ -235,19 +338,104 @@ impl Verifier {
         let (Some(latest), Some(&(_, oldest, _))) = (&self.latest, self.callers.first()) else {
             return;
         };
-
-        // A member that is not ready may have only just started, so give it the time for one
-        // summary.
-        let is_early = env.since(oldest) < env.summary_age_max();
-        let is_expected = |node| {
-            self.is_expected(env, raft, node, latest.index)
-                .unwrap_or(is_early)
-        };
-        if !raft.others().any(is_expected) {
+        if self.has_all_digests(env, raft, latest.index, oldest) {
             let served = self
                 .callers
                 .extract_if(.., |(at, ..)| at.value() <= latest.index);
             served.for_each(|(.., reply)| answer(&reply, latest.clone()));
         }
+    }
+
+    /// Whether a call needs the state, and that is suspect.
+    #[inline]
+    pub(super) const fn must_hold(&self, mail: &Mail) -> bool {
+        self.divergence.is_suspect && needs_state(mail)
+    }
+
+    /// Keeps a call back until a comparison has confirmed the state.
+    #[cold]
+    pub(super) fn hold_call(&mut self, mail: Mail) {
+        self.held.push(mail);
+    }
+
+    /// Frees the held calls that have ended.
+    pub(super) fn purge(&mut self) {
+        let is_open = |(calls, _): (&[Reply], _)| calls.iter().any(|call| !call.is_done());
+        self.held.retain(|mail| mail.calls().is_some_and(is_open));
+    }
+}
+
+/// Whether the answer to a call comes from this node's state.
+const fn needs_state(mail: &Mail) -> bool {
+    match mail {
+        Mail::Commands(..) => true,
+        Mail::Call(request, ..) => match request {
+            Request::Command(_)
+            | Request::AboveQuota(_)
+            | Request::Read(_)
+            | Request::LocalRead(_)
+            | Request::Deferred(_) => true,
+            Request::Snapshot | Request::Verify | Request::Create | Request::StopCheck(..) => false,
+        },
+        Mail::Done(_) | Mail::Shutdown => false,
+    }
+}
+
+impl Replica {
+    /// Advances a deferred round and the schedule, and proposes the comparisons that are due.
+    pub(super) fn plan_comparisons(&mut self) {
+        let waiting = self.waiting().filter(|it| *it != Waiting::Comparison);
+        let (env, verifier) = (&self.env, &mut self.verifier);
+        self.store.withholds_snapshots = verifier.divergence.is_suspect;
+        let Some(raft) = self.machine.raft() else {
+            return;
+        };
+        // A leader may have replaced the end of the log. A state on disk never goes back.
+        let contained = verifier.divergence.applied_at_start.unwrap_or_default();
+        verifier.replayed = verifier.replayed.min(raft.last().index.max(contained));
+
+        let is_ready = waiting.is_none();
+        match (verifier.deferral, waiting) {
+            // The calls have no deadline any more, and another entry may never be committed.
+            (Some(_), Some(waiting)) => verifier.abandon_round(&Error::Unavailable(waiting)),
+            (Some(_), None) if !self.store.is_saving_state() => {
+                verifier.deferral = Some(Deferral::Saved);
+            }
+            (Some(_) | None, _) => {}
+        }
+
+        let is_restart = verifier.replayed > LogIndex::ZERO;
+        verifier.schedule.review(env, is_ready, is_restart);
+        let is_asked = !self.stop_checks.is_empty();
+        verifier.schedule.due = verifier.next_comparison(env, raft, is_asked);
+
+        // A note may be proposed only after the cluster's first list of members.
+        if self.membership.list(raft).is_some() {
+            verifier.propose_requested(env, raft, &mut self.proposals);
+            verifier.propose_own(env, &mut self.proposals);
+        }
+    }
+
+    /// Compares the digests that have arrived. Fails if this node has to stop.
+    pub(super) fn compare_states(&mut self) -> Result<(), Stop> {
+        if let Some(raft) = self.machine.raft() {
+            self.verifier.compare(&self.env, raft)?;
+        }
+        if !self.verifier.divergence.is_suspect {
+            for mail in mem::take(&mut self.verifier.held) {
+                self.handle_mail(self.env.now, mail)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A member other than `except` whose state has yet to be compared after its start.
+    pub(super) fn uncompared_member(&self, raft: &Machine, except: NodeId) -> Option<NodeId> {
+        let is_open = |node| {
+            let start = self.verifier.start_of(&self.env, node);
+            node != except && matches!(start, Some(Start::Due | Start::Comparing))
+        };
+        let found = raft.nodes().find(|node| is_open(*node));
+        found.filter(|_| self.verifier.is_automatic(&self.env, raft))
     }
 }

@@ -20,7 +20,8 @@ pub enum Alarm {
     /// The state exceeds [`state_bytes_max`](crate::server::Settings::state_bytes_max), so this
     /// node refuses commands that do not free space.
     StateTooLarge,
-    /// The latest [verification](crate::server::Status::verification) has found different states.
+    /// The latest [comparison](crate::server::Status::verification) has found different states. It
+    /// ends with the next comparison that finds none.
     StatesDiffer,
     /// At the leader: the next entry for this member is too long for its log window, the buffer
     /// that holds its newest entries in memory. If the entry is committed, the member gets a
@@ -118,7 +119,7 @@ impl fmt::Display for Alarm {
             Alarm::StatesDiffer => f.write_str(
                 "the members' states have different digests; see `Status::verification`, and look \
                  for an `apply` that is not deterministic, or that has changed without asking \
-                 `Context::version` (or define `DIGEST`, if the state holds a `HashSet`)",
+                 `Context::version` (after `verify`, the order of a `HashSet` is enough)",
             ),
             Alarm::WindowTooSmall(node) => write!(
                 f,

@@ -164,6 +164,9 @@ pub enum Waiting {
     /// It hears no peer, because it listens at a loopback address and they are on other machines.
     /// Give [`listen`](crate::server::Builder::listen) an address that they reach.
     Loopback(Loopback),
+    /// It had stopped because its state differed from that of a majority. It serves calls again once
+    /// a comparison agrees.
+    Comparison,
 }
 
 /// The ids separated by commas, or "none".
@@ -256,6 +259,11 @@ impl fmt::Display for Waiting {
                 write!(f, "it cannot use the leader's snapshot: {why}")
             }
             Waiting::Loopback(loopback) => loopback.fmt(f),
+            Waiting::Comparison => f.write_str(
+                "its state has differed from that of a majority, and it serves again once a \
+                 comparison agrees; if that lasts, let it rejoin with an empty directory and an \
+                 empty state",
+            ),
             Waiting::Backlog => f.write_str(
                 "the state machine or the cluster does not keep up; see the alarms, lower the load, \
                  and check that writing a log line does not block",

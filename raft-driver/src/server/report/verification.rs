@@ -1,4 +1,4 @@
-//! The result of `Handle::verify`, which compares the members' states.
+//! The result of a comparison of the members' states.
 
 use quorum::NodeId;
 
@@ -16,7 +16,8 @@ pub struct Verification {
     /// The members with another digest.
     pub differing: Vec<NodeId>,
     /// The members without a comparable digest: they are down or behind, have restarted since,
-    /// or run another [`VERSION`](crate::server::StateMachine::VERSION) than this node.
+    /// or run another [`VERSION`](crate::server::StateMachine::VERSION) than this node, or a release
+    /// of Quorate with another kind of digest.
     pub unchecked: Vec<NodeId>,
 }
 

@@ -75,7 +75,8 @@ pub struct Report {
     /// Its alarm about another cluster that may serve the same clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflict: Option<String>,
-    /// The mistakes in its addresses or in the certificates that keep other servers from connecting.
+    /// The mistakes in its addresses or in the certificates that keep other servers from connecting,
+    /// and a difference between the servers' metadata.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<String>,
     /// The one of those alarms for which no server should be stopped.
@@ -91,8 +92,9 @@ impl Report {
             .unwrap_or_default();
         let alarms = alarms(node);
         let stop_refusal = alarms.iter().find(|alarm| alarm.forbids_stop());
+        let of_raft = node.io.raft().map(|raft| raft.status().alarms);
         Self {
-            alarms: alarms.iter().map(ToString::to_string).collect(),
+            alarms: describe(&alarms, &of_raft.unwrap_or_default()),
             stop_refusal: stop_refusal.map(ToString::to_string),
             space: node.io.disk.space(),
             scrub_age_seconds: age.as_secs(),
@@ -125,6 +127,18 @@ fn alarms(node: &Node) -> Vec<NetworkAlarm> {
         }
     }
     alarms
+}
+
+/// The texts of the alarms that `files status` shows.
+fn describe(of_network: &[NetworkAlarm], of_raft: &[Alarm]) -> Vec<String> {
+    // The driver's own text is advice for the author of a state machine.
+    let difference = of_raft.contains(&Alarm::StatesDiffer).then(|| {
+        "the servers' copies of the metadata differ; if a server has stopped for that, follow the \
+         advice in its log, and otherwise restore the cluster from a backup"
+            .to_owned()
+    });
+    let texts = of_network.iter().map(ToString::to_string);
+    texts.chain(difference).collect()
 }
 
 /// Answers a request at the monitoring port.
@@ -398,4 +412,11 @@ fn metrics(node: &Node) -> String {
             .collect(),
     );
     text
+}
+
+#[test]
+fn the_status_shows_that_the_copies_of_the_metadata_differ() {
+    assert_eq!(describe(&[], &[Alarm::ApplyStalled]), [""; 0]);
+    let shown = describe(&[], &[Alarm::StatesDiffer]);
+    assert!(matches!(&shown[..], [text] if text.contains("metadata differ")));
 }

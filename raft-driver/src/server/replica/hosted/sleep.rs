@@ -11,7 +11,7 @@
 //! | changing members, moving the leadership | `steer` keeps the group awake. |
 //! | raising the version floor, comparing digests, spreading readiness, `ok_to_stop` | [`must_stay_awake`](Hosted::must_stay_awake) keeps the group awake. |
 //! | ending calls at their deadlines, ending alarms, expiring the idempotency keys of a full state | The replica does not [fall asleep](Hosted::fall_asleep). |
-//! | `verify_interval` | The leader keeps [a timer](Hosted::next_verification). |
+//! | beginning a comparison of states | The leader keeps [a timer](Hosted::next_verification). |
 //! | repeating a snapshot that has failed | It waits for the next command or call. Until then the log does not grow, and the alarm stays. |
 //!
 //! A follower cannot tell another follower that has stopped from one whose last summaries were all
@@ -48,7 +48,7 @@ impl Hosted {
         !self.condition().is_ready
             || others.any(may_become_ready)
             || !replica.stop_checks.is_empty()
-            || replica.verifier.awaits_digest(env, raft)
+            || replica.verifier.is_busy(env, raft)
             || (raft.is_leader() && replica.floor.is_due())
     }
 
@@ -88,22 +88,25 @@ impl Hosted {
         is_idle
     }
 
-    /// Returns when a sleeping leader has to wake for the periodic comparison of states
-    /// (`verify_interval`). The groups of a host are staggered by slot number, over a quarter of
-    /// the interval.
+    /// Returns when a sleeping leader has to wake for a comparison of states. For
+    /// `verify_interval`, the groups of a host are staggered by slot number, over a quarter of the
+    /// interval.
     pub(super) fn next_verification(&self, now: Instant) -> Instant {
+        let verifier = &self.replica.verifier;
         let leads = self.raft().is_some_and(Machine::is_leader);
-        let Some(interval) = self.replica.env.settings.verify_interval.filter(|_| leads) else {
+        let interval = self.replica.env.settings.verify_interval.filter(|_| leads);
+        let periodic = interval.map(Duration::from).map(|interval| {
+            let stagger = interval
+                .saturating_div(1024)
+                .saturating_mul(u64::from(self.window.slot % 256));
+            let began = verifier.round.began;
+            began.saturating_add(interval).saturating_add(stagger)
+        });
+        let Some(due) = periodic.into_iter().chain(verifier.schedule.due).min() else {
             return Instant::MAX;
         };
 
-        let interval = Duration::from(interval);
-        let (_, last_begun) = self.replica.verifier.begun;
-        let stagger = interval
-            .saturating_div(1024)
-            .saturating_mul(u64::from(self.window.slot % 256));
         let soonest = self.replica.report.next_review;
-        let due = last_begun.saturating_add(interval).saturating_add(stagger);
         self.clock.host_at(now, due.max(soonest))
     }
 }

@@ -10,6 +10,8 @@
 //! *cheap*, for as long as the window has room for the pipeline. Waiting for the pipeline to drain
 //! instead would cost a round trip.
 
+use std::mem;
+
 use raft_core::error::{CompactError, HandleError};
 use raft_core::{LogIndex, MemberProgress};
 
@@ -19,6 +21,7 @@ use crate::server::apply::applier::{Batch, Content, Item};
 use crate::server::format::roster::Roster;
 use crate::server::replica::env::Env;
 use crate::server::replica::explain::explain;
+use crate::server::replica::verify::{Hold, Verifier};
 use crate::server::{Machine, Stop};
 
 /// A cheap cut frees at least this many entries for each one that it writes again.
@@ -90,6 +93,21 @@ impl Store {
         (is_idle && has_reached_state && delivered > LogIndex::ZERO).then_some(content)
     }
 
+    /// Whether the snapshot that is due waits for a comparison of states.
+    fn yields_to(&mut self, hold: Hold) -> bool {
+        self.is_held_up = hold == Hold::All;
+        let is_awaited = self.wanted.is_some()
+            || !self.requests.is_empty()
+            || self.is_disk_full
+            || self.is_shedding
+            || self.quota.is_holding();
+        match hold {
+            Hold::None => false,
+            Hold::Routine => !is_awaited,
+            Hold::All => true,
+        }
+    }
+
     /// Why a snapshot is due, for the debug log.
     fn motive(&self) -> &'static str {
         if self.wanted.is_some() && self.may_export {
@@ -113,12 +131,17 @@ impl Store {
         env: &mut Env,
         raft: &mut Machine,
         roster: &Roster,
+        verifier: &Verifier,
         batch: &mut Batch,
     ) -> Result<(), Stop> {
         let base = raft.base();
         let delivered = raft.delivered();
         if self.planned.is_none() && delivered >= base.index {
-            let due = self.due_snapshot(env, raft);
+            let mut due = self.due_snapshot(env, raft);
+            let has_waited = mem::take(&mut self.is_held_up);
+            if due == Some(Content::Full) && self.yields_to(verifier.hold(env, has_waited)) {
+                due = None;
+            }
             if let Some(content) = due {
                 let last = raft.last_delivered();
                 explain!(env, index = %last.index, "saving a snapshot, because {}", self.motive());
