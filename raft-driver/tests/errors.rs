@@ -50,6 +50,7 @@ fn the_error_of_a_call_says_whether_it_may_be_repeated() {
     let maybe_applied = [
         (Error::Unknown, "only with an idempotency key"),
         (Error::AnswerLost, "was applied earlier"),
+        (Error::KeyExpired, "do not retry it with this key"),
         (Error::Incomplete, "recorded but not finished"),
     ];
     let lasting = [

@@ -10,6 +10,7 @@ mod lost_frames;
 pub(crate) mod overload;
 mod read_back;
 mod recording;
+mod retries;
 mod versions;
 
 use std::collections::BTreeMap;

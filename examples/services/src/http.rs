@@ -32,7 +32,7 @@ impl From<Error> for Failure {
         let status = match error {
             Error::Invalid(_) => StatusCode::BAD_REQUEST,
             Error::Refused(Refusal::NotAMember(_)) => StatusCode::NOT_FOUND,
-            Error::Refused(_) => StatusCode::CONFLICT,
+            Error::Refused(_) | Error::KeyExpired => StatusCode::CONFLICT,
             Error::AnswerLost => StatusCode::GONE,
             Error::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Error::Busy => StatusCode::TOO_MANY_REQUESTS,

@@ -131,7 +131,8 @@ impl<S: StateMachine> Handle<S> {
     /// Like [`execute`](Self::execute), but exactly once for each `key`, at whichever members and
     /// however often it is called. A repetition gets the first answer, whatever its command is, and
     /// even if the state is full. An error describes this call only, so after [`Error::Unknown`]
-    /// retry until there is an answer.
+    /// retry until there is an answer, or until the call fails with [`Error::KeyExpired`]. Only the
+    /// node that has returned `Unknown` can give that error, and only until it restarts.
     ///
     /// A key has 1 to 255 bytes, such as a UUID or the `Idempotency-Key` of an HTTP request. The
     /// cluster remembers it for [`Settings::key_retention`], through restarts and snapshots. With
@@ -415,6 +416,7 @@ impl<S: StateMachine> Handle<S> {
 
     /// Submits a command with an idempotency key.
     fn submit_once<T: Send + 'static>(&self, key: &[u8], command: &S::Command) -> Call<T> {
+        self.node.shared.has_keys.store(true, Ordering::Relaxed);
         let mut draft = Draft::new();
         match envelope::keyed(S::VERSION, key, self.key_retention, draft.bytes()) {
             Some(()) => self.submit(draft, command),
@@ -435,7 +437,8 @@ impl<S: StateMachine> Handle<S> {
         }
 
         let shared = &self.node.shared;
-        // An unreadable command in the log would stop every member, at every start.
+        // An unreadable command in the log would stop every member, at every start. One that is
+        // read back changed would have another effect than its caller wants.
         if let Err(error) = encoded {
             let name = any::type_name::<S::Command>();
             let why = format!("serde cannot write this {name} and read it back: {error}");

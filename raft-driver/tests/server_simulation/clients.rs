@@ -224,6 +224,8 @@ impl Clients {
             ) => {
                 self.refused.push((id, error));
             }
+            // An earlier call may have applied the key, but this one has had no effect.
+            Err(error @ Error::KeyExpired) if key.is_some() => self.refused.push((id, error)),
             // The leader may have a lower limit.
             Err(error @ Error::TooLarge { .. }) if world.has(Operation::Settings) => {
                 self.refused.push((id, error));

@@ -9,7 +9,7 @@
 //! the same as if each command had been proposed alone.
 
 use std::cell::Cell;
-use std::mem;
+use std::{iter, mem};
 
 use raft_core::adapter::{command_header, split_command};
 use raft_core::{ENTRY_HEADER_BYTES, Term};
@@ -130,6 +130,13 @@ impl Bundle {
     /// Whether all calls of the bundle have ended.
     pub(crate) fn is_over(&self) -> bool {
         self.calls.iter().all(|reply| reply.is_done())
+    }
+
+    /// The payload and the call of each command. None of them may be decided yet.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = (&[u8], &Reply)> {
+        let first = split_command(&self.bytes);
+        let entries = iter::successors(first, |(_, _, rest)| split_command(rest));
+        entries.map(|(_, payload, _)| payload).zip(&self.calls)
     }
 
     /// Gives each entry this term, and lets `stamp` change its payload.

@@ -118,6 +118,15 @@ pub(crate) enum Phase {
     Done,
 }
 
+/// How a call has ended, as far as that matters for a retry.
+#[derive(Clone, Copy)]
+pub(crate) enum Ending {
+    Answered,
+    Unknown,
+    /// It has failed with another error, or is still open.
+    Other,
+}
+
 /// Bytes that count against the node's queue limit until this is dropped.
 pub(crate) struct Charge {
     /// The node's counter of queued bytes, from which `bytes` is subtracted on drop.
@@ -152,6 +161,7 @@ struct Inner<T> {
     receiver: Receiver<T>,
     /// Released when the call ends, even if its caller never takes the result.
     charge: Option<Charge>,
+    ending: Ending,
 }
 
 /// The state of one call, which its caller and the node share.
@@ -182,7 +192,11 @@ impl<T> Slot<T> {
         let receiver = Receiver::None;
         Arc::new(Slot {
             phase: AtomicU64::new(Phase::Queued as u64),
-            inner: Mutex::new(Inner { receiver, charge }),
+            inner: Mutex::new(Inner {
+                receiver,
+                charge,
+                ending: Ending::Other,
+            }),
         })
     }
 
@@ -217,11 +231,17 @@ impl<T> Slot<T> {
             return;
         }
 
+        let result = result(phase);
         inner.charge = None;
+        inner.ending = match result {
+            Ok(_) => Ending::Answered,
+            Err(Error::Unknown) => Ending::Unknown,
+            Err(_) => Ending::Other,
+        };
         if let Receiver::None = inner.receiver {
-            inner.receiver = Receiver::Ready(result(phase).map_err(Box::new));
+            inner.receiver = Receiver::Ready(result.map_err(Box::new));
         } else {
-            Self::notify(inner, result(phase));
+            Self::notify(inner, result);
         }
     }
 
@@ -251,6 +271,8 @@ pub(crate) trait Pending: Any + Send + Sync {
 
     fn is_done(&self) -> bool;
 
+    fn ending(&self) -> Ending;
+
     /// Whether the call is open, and has had no effect.
     fn is_queued(&self) -> bool;
 
@@ -275,6 +297,10 @@ impl<T: Send + 'static> Pending for Slot<T> {
 
     fn is_done(&self) -> bool {
         self.phase() == Phase::Done
+    }
+
+    fn ending(&self) -> Ending {
+        lock(&self.inner).ending
     }
 
     fn is_queued(&self) -> bool {
@@ -302,6 +328,10 @@ impl<T: Send + 'static> Pending for Weak<Slot<T>> {
 
     fn is_done(&self) -> bool {
         self.upgrade().is_none_or(|slot| slot.is_done())
+    }
+
+    fn ending(&self) -> Ending {
+        self.upgrade().map_or(Ending::Other, |slot| slot.ending())
     }
 
     fn is_queued(&self) -> bool {

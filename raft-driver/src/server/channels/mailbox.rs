@@ -124,6 +124,9 @@ pub(crate) struct Shared {
     /// While set, commands that free no space are checked against the quota. Relaxed ordering is
     /// enough, because no other data depends on it.
     pub(crate) may_be_full: AtomicBool,
+    /// Whether any call has had an idempotency key. Until then the loop does not look for keys. It
+    /// is set before that call is posted, so the lock of the mailbox orders it.
+    pub(crate) has_keys: AtomicBool,
 }
 
 impl Shared {
@@ -142,6 +145,7 @@ impl Shared {
             hosting: None,
             refused: AtomicU64::new(0),
             may_be_full: AtomicBool::new(false),
+            has_keys: AtomicBool::new(false),
         }
     }
 

@@ -5,6 +5,8 @@
 //! Setting `next_review` to the current time makes that turn do the periodic housekeeping too.
 //! Setting `is_urgent` keeps it from delaying any frames.
 
+use std::sync::atomic::Ordering;
+
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::LogIndex;
@@ -29,6 +31,11 @@ impl Replica {
         let (request, reply, timeout) = match mail {
             Mail::Call(request, reply, timeout) => (request, reply, timeout),
             Mail::Commands(bundle, timeout) => {
+                if self.env.shared.has_keys.load(Ordering::Relaxed) {
+                    for (payload, reply) in bundle.commands() {
+                        self.proposals.note_key(&self.env, payload, reply);
+                    }
+                }
                 self.offer(Queued::Bundle(bundle), timeout.into());
                 return Ok(());
             }
@@ -42,6 +49,7 @@ impl Replica {
         match request {
             Request::Command(bytes) => self.proposals.push(bytes, reply),
             Request::AboveQuota(bytes) => {
+                self.proposals.note_key(&self.env, &bytes, &reply);
                 let proposal = Proposal { bytes, reply };
                 self.store.quota.hold(&self.env, proposal, timeout.into());
             }

@@ -16,6 +16,8 @@
 //! together. The [`envelope`] is the header of a command's payload.
 
 mod admitting;
+mod attempts;
+mod keys;
 mod memory;
 mod queue;
 mod sending;
@@ -42,6 +44,7 @@ use crate::server::calls::call::{Phase, Reply};
 use crate::server::deque::TakeIf;
 use crate::server::format::envelope::{self, Envelope};
 use crate::server::prelude::*;
+use attempts::Attempts;
 use memory::cost;
 use queue::Queue;
 pub(super) use queue::Queued;
@@ -89,6 +92,8 @@ pub(super) struct Proposals {
     proposed: VecDeque<(EntryId, Proposal)>,
     /// The bundles that this leader has appended to its log.
     pub(super) bundles: Bundles,
+    /// The calls with an idempotency key, and the keys whose outcome is unknown.
+    attempts: Attempts,
     /// A random number whose low half identifies this start of the node. A command's tag is the
     /// nonce plus its sequence number.
     nonce: u64,
@@ -147,6 +152,7 @@ impl Proposals {
         intake: Intake,
     ) -> bool {
         self.clock.observe(env.real(), raft);
+        self.attempts.free_ended();
         self.paused_until.take_if(|until| *until <= env.now);
         if self.repeat.is_some_and(|(at, _)| at <= env.now) {
             self.send_again(env, raft, link);
@@ -198,6 +204,7 @@ impl Proposals {
     fn propose(&mut self, env: &mut Env, raft: &mut Machine, link: &mut dyn Link) -> bool {
         let (wall, monotonic) = self.clock.stamps(env);
         while let Some(queued) = self.queue.pop_front() {
+            self.check_keys(env, &queued);
             // `caller` is `Ok` with a local call, or `Err` with a forwarded command's sender and
             // number.
             let (mut bytes, caller) = match queued {
@@ -438,6 +445,7 @@ impl Proposals {
         self.offered.discard(Queued::is_over);
         self.queue.discard(Queued::is_over);
         self.bundles.purge();
+        self.attempts.sweep();
         self.proposed
             .retain(|(_, proposal)| !proposal.reply.is_done());
         self.take_all_sent(|_, proposal| proposal.reply.is_done());

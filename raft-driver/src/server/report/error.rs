@@ -49,8 +49,13 @@ pub enum Error {
     /// retry safe.
     #[doc(alias = "indeterminate")]
     Unknown,
-    /// The command with this idempotency key was applied, and this node no longer has its answer.
+    /// The command with this idempotency key was applied, and this node no longer has its answer,
+    /// or serde would read that answer back changed.
     AnswerLost,
+    /// An earlier call with this idempotency key ended in [`Unknown`](Self::Unknown) at this node,
+    /// and [`key_retention`](crate::server::Settings::key_retention) is over, so a retry could be
+    /// applied a second time. Read the state to learn the outcome, and use a new key if need be.
+    KeyExpired,
     /// The cluster has recorded the change, and had not finished it at the deadline. A change of
     /// members goes on until it is done or undone, and the same call waits for it again.
     Incomplete,
@@ -73,7 +78,10 @@ impl Error {
     /// Whether the command or change has taken effect, or may have.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
-        matches!(self, Error::Unknown | Error::AnswerLost | Error::Incomplete)
+        matches!(
+            self,
+            Error::Unknown | Error::AnswerLost | Error::KeyExpired | Error::Incomplete
+        )
     }
 
     /// Whether nothing was applied, and the same call may succeed later at this node.
@@ -106,6 +114,10 @@ impl fmt::Display for Error {
             Error::AnswerLost => {
                 f.write_str("the command was applied earlier, and its answer is no longer known")
             }
+            Error::KeyExpired => f.write_str(
+                "the command may have been applied earlier, and the cluster may have forgotten its \
+                 key; read the state, and do not retry it with this key",
+            ),
             Error::Incomplete => f.write_str(
                 "the change is recorded but not finished; check that the node concerned is running, \
                  and look at its status and the leader's",

@@ -41,6 +41,7 @@ impl Proposals {
         let is_idle = self.unadmitted() + self.unlogged() == 0;
         if is_idle {
             self.forwarded.trim();
+            self.attempts.sweep();
             self.offered = Default::default();
             self.queue = Default::default();
             self.retries = Default::default();

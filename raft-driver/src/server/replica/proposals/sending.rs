@@ -9,6 +9,7 @@ use clocks::Duration;
 use quorum::NodeId;
 use raft_core::{EntryId, LogIndex, Term};
 
+use super::keys::has_expired;
 use super::memory::cost;
 use super::{Proposal, Proposals, Queued};
 use crate::disk::low_half;
@@ -48,6 +49,7 @@ impl Proposals {
             && !link.is_busy(leader)
             && let Some(queued) = self.queue.pop_front()
         {
+            self.check_keys(env, &queued);
             let mut proposal = match queued {
                 Queued::Local(proposal) => proposal,
                 Queued::Bundle(bundle) => {
@@ -92,7 +94,8 @@ impl Proposals {
     ///
     /// A long command may still be in transit, or wait at the leader for room, so only its number
     /// is sent, with an empty payload. That is not a valid envelope: a leader that does not have
-    /// the command refuses the number for good, and the command is retried under a new one.
+    /// the command refuses the number for good, and the command is retried under a new one. The
+    /// same is done with a command whose key has expired, which then fails.
     pub(super) fn send_again(&mut self, env: &mut Env, raft: &Machine, link: &mut dyn Link) {
         // The pause doubles with each retransmission in a row, at most three times.
         let times = self.repeat.map_or(0, |(_, times)| times + 1).min(3);
@@ -106,7 +109,12 @@ impl Proposals {
             // it yet.
             if *term == raft.term() && !link.is_busy(leader) {
                 let is_long = proposal.bytes.len() > REPEATED_BYTES_MAX;
-                let command = if is_long { &[][..] } else { &proposal.bytes };
+                let is_withheld = is_long || has_expired(&mut self.attempts, env, &proposal.bytes);
+                let command = if is_withheld {
+                    &[][..]
+                } else {
+                    &proposal.bytes
+                };
                 env.send(link, leader, self.message(raft, *count, command));
             }
         }
