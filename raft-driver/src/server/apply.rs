@@ -8,5 +8,4 @@ pub(crate) mod applier;
 pub(crate) mod digest;
 mod entries;
 mod idempotency;
-pub(crate) mod ignored;
 pub(crate) mod state_wrapper;

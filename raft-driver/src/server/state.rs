@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::apply::digest::{Hashes, structure};
-use super::format::codec;
+use super::format::codec::{self, Ignored};
 use super::prelude::*;
 use super::{Commands, Stop};
 
@@ -68,16 +68,16 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// So a state may block on an async runtime, as tokio's `Handle::block_on` does.
 ///
 /// A later release of the program applies the old log again, so a changed rule must ask
-/// [`Context::version`]. A member ignores the fields that its program does not have, and raises
-/// [`Alarm::FieldIgnored`](super::Alarm::FieldIgnored), so use a new field only once
-/// [`Status::common_version`](super::Status::common_version) allows it. The manual's page "Changing
-/// your program" has the steps for each kind of change.
+/// [`Context::version`]. A member stops at a field with a value that its program does not have, so
+/// use a new field only once [`Status::common_version`](super::Status::common_version) allows it.
+/// The manual's page "Changing your program" has the steps for each kind of change.
 ///
 /// Commands, answers and serde snapshots are stored as MessagePack with field names. As in JSON,
-/// `Some(None)` is read back as `None`, and so is an `Option<serde_json::Value>` with a null. Unlike
-/// in JSON, `IpAddr` and `SocketAddr` cannot be read back under serde's `tag`, `untagged` or
-/// `flatten`. A `Vec<u8>` in a command is stored as bytes, except under those three attributes. There,
-/// and in answers and states, mark large ones with `serde_bytes`.
+/// `Some(None)` would be read back as `None`, and so would an `Option<serde_json::Value>` with a
+/// null. So a command with such a value is refused, an answer is not kept for a retry, and a
+/// snapshot fails. Unlike in JSON, `IpAddr` and `SocketAddr` cannot be read back under serde's
+/// `tag`, `untagged` or `flatten`. A `Vec<u8>` in a command is stored as bytes, except under those
+/// three attributes. There, and in answers and states, mark large ones with `serde_bytes`.
 #[doc(alias("RaftStateMachine", "FSM", "App"))]
 pub trait StateMachine: Send + 'static {
     /// A change of the state. Later versions of the program must still be able to read the commands
@@ -327,19 +327,13 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
     }
 
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
-        let written = codec::write(&self, out)?;
-        if !written.is_empty() {
-            lossy::check(
-                &written,
-                Box::new(move |out| codec::write(&self, out)),
-                |bytes| codec::write(&Self::read(bytes)?, &mut io::sink()),
-            );
-        }
+        codec::write(&self, out)?;
+        lossy::note_written(self);
         Ok(())
     }
 
     fn read(mut snapshot: SnapshotReader) -> io::Result<T> {
-        snapshot.value()
+        snapshot.value().inspect(lossy::note_read)
     }
 }
 
@@ -441,15 +435,15 @@ impl SnapshotReader {
         self.version
     }
 
-    /// Reads the next value, as serde has written it. A field that `T` does not have raises
-    /// [`Alarm::FieldIgnored`](super::Alarm::FieldIgnored), unless its value is empty.
+    /// Reads the next value, as serde has written it.
     ///
     /// # Errors
     ///
-    /// The file is damaged, or the bytes are not of this type.
+    /// The file is damaged, or the bytes are not of this type. A field that `T` does not have is
+    /// an error too, unless its value is nil, false, zero or empty.
     pub fn value<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         codec::read(&mut self.bytes).map_err(|error| {
-            if error.kind() != io::ErrorKind::Unsupported {
+            if error.kind() != io::ErrorKind::Unsupported || Ignored::cause_of(&error).is_some() {
                 return error;
             }
             let advice = if self.is_own {

@@ -286,10 +286,8 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
 
     /// Encodes and decodes an answer, as a node does that keeps it for an idempotency key.
     fn round_trip(&self, answer: &S::Answer) -> Result<S::Answer, Difference> {
-        let mut bytes = Vec::new();
-        let decoded = codec::encode(answer, &mut bytes).and_then(|()| codec::decode(&bytes));
-        let (answer, _) = decoded.map_err(|error| self.unreadable("answer", &error))?;
-        Ok(answer)
+        let decoded = codec::encode_answer(answer).and_then(|bytes| codec::decode(&bytes));
+        decoded.map_err(|error| self.unreadable("answer", &error))
     }
 
     fn unreadable(&self, name: &str, error: &std::io::Error) -> Difference {

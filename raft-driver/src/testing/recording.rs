@@ -5,7 +5,6 @@
 //! and another starts from a snapshot, so after each command both ways must give the same state.
 
 mod file;
-mod hidden;
 
 use std::fmt::Debug;
 use std::io;
@@ -14,7 +13,7 @@ use std::path::Path;
 use super::check::contexts;
 use super::difference::{Difference, DifferenceKind, differ, excerpt};
 use crate::server::apply::state_wrapper::read_state;
-use crate::server::format::codec;
+use crate::server::format::codec::{self, Ignored, Writer};
 use crate::server::prelude::*;
 use crate::server::state::commands::Source;
 use crate::server::{Commands, Context, Frozen as _, SnapshotReader, StateMachine};
@@ -221,11 +220,8 @@ struct Replay<'a, S> {
 
 impl<S: StateMachine<Answer: PartialEq + Debug>> Replay<'_, S> {
     fn step(&mut self, step: &Step) -> Result<(), Finding> {
-        let command = whole("command", codec::decode(&step.command))?;
-        if let Some(name) = hidden::ignored_field::<S::Command>(&step.command) {
-            let what = format!("this program ignores the field {name:?} in the recorded command");
-            return Err((DifferenceKind::LostField, what));
-        }
+        let command = codec::decode_foreign(&step.command, Writer::Earlier);
+        let command = whole("command", command)?;
         let answer = apply(&mut self.state, command, &step.context(self.version));
         let answer = answer.map_err(|why| (DifferenceKind::Batch, why))?;
 
@@ -242,8 +238,8 @@ impl<S: StateMachine<Answer: PartialEq + Debug>> Replay<'_, S> {
     fn compare(&self, snapshot: &[u8]) -> Result<(), Finding> {
         let mut restored = (self.make)();
         let reader = SnapshotReader::from_bytes(self.version, snapshot.to_vec());
-        let (result, ignored) = codec::watch(|| restored.restore(read_state::<S>(reader)?));
-        whole("snapshot", result.map(|()| ((), ignored)))?;
+        let state = read_state::<S>(reader);
+        whole("snapshot", state.and_then(|state| restored.restore(state)))?;
 
         (self.compare)(&restored, &self.state).map_or(Ok(()), |contrast| {
             let what = format!(
@@ -256,14 +252,16 @@ impl<S: StateMachine<Answer: PartialEq + Debug>> Replay<'_, S> {
 }
 
 /// Returns a decoded value, unless a part of it was lost. `name` says what it is.
-fn whole<T>(name: &str, decoded: io::Result<(T, Vec<codec::Field>)>) -> Result<T, Finding> {
-    let (value, ignored) = decoded.map_err(|error| {
-        let what = format!("this program cannot read the recorded {name}: {error}");
-        (DifferenceKind::Unreadable, what)
-    })?;
-    ignored.first().map_or(Ok(value), |field| {
-        let what = format!("this program ignores {field} in the recorded {name}");
-        Err((DifferenceKind::LostField, what))
+fn whole<T>(name: &str, decoded: io::Result<T>) -> Result<T, Finding> {
+    decoded.map_err(|error| match Ignored::cause_of(&error) {
+        Some(Ignored(field)) => {
+            let what = format!("this program ignores {field} in the recorded {name}");
+            (DifferenceKind::LostField, what)
+        }
+        None => {
+            let what = format!("this program cannot read the recorded {name}: {error}");
+            (DifferenceKind::Unreadable, what)
+        }
     })
 }
 

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use raft_driver::server::host::{Host, Placement};
-use raft_driver::server::{Alarm, Settings, StateMachine};
+use raft_driver::server::{Error, Settings, StateMachine};
 use raft_driver::testing::Hosts;
 
 use super::world::SECOND;
@@ -196,7 +196,7 @@ fn the_backup_and_the_salvage_of_a_host_keep_the_version() {
 }
 
 #[test]
-fn a_replica_that_drops_a_field_raises_the_alarm_keeps_its_snapshot_and_sleeps() {
+fn a_replica_does_not_start_from_a_snapshot_of_which_it_would_drop_a_field() {
     let (mut hosts, upgraded) = hosts::<User, Renamed>(&[], Settings::new());
     create::<User>(&mut hosts);
     hosts.run_for(SECOND);
@@ -210,24 +210,34 @@ fn a_replica_that_drops_a_field_raises_the_alarm_keeps_its_snapshot_and_sleeps()
         hosts.restart(2);
         hosts.run_for(SECOND);
     });
-    for part in ["`mail` of `Renamed`", "stays in replica-"] {
-        let names_group = |line: &str| line.contains(part) && line.contains("group=\"a\"");
-        assert!(log.text().lines().any(names_group), "{}", log.text());
-    }
+    let text = log.text();
+    assert!(text.contains("`mail` of `Renamed`"), "{text}");
+    let group = hosts.host(2).group::<Renamed>("a");
+    assert!(!group.is_ok_and(|group| group.status().is_ready()));
 
-    let group = hosts.host(2).group::<Renamed>("a").unwrap();
+    upgraded.borrow_mut().clear();
+    hosts.restart(2);
+    hosts.run_for(SECOND);
+    let group = hosts.host(2).group::<User>("a").unwrap();
+    let user = hosts.block_on(group.read(User::clone)).unwrap();
+    assert_ne!(user, User::default());
+}
+
+#[test]
+fn a_replica_does_not_send_a_key_again_after_its_retention() {
+    let settings = Settings::new().key_retention(20 * SECOND);
+    let (mut hosts, _) = hosts::<User, User>(&[], settings);
+    create::<User>(&mut hosts);
+    hosts.run_for(SECOND);
+    let group = hosts.host(2).group::<User>("a").unwrap();
     hosts.block_on(group.execute(&set())).unwrap();
-    hosts.block_on(group.snapshot()).unwrap();
-    hosts.run_until(|hosts| hosts.host(2).status().asleep == 1);
 
-    assert_eq!(group.status().alarms, [Alarm::FieldIgnored]);
-    let status = hosts.host(2).status();
-    assert_eq!(status.alarmed, 1);
-    assert_eq!(status.alarms, [Alarm::FieldIgnored]);
-    let sample = "\nraft_alarm{alarm=\"field_ignored\"} 1\n";
-    assert!(status.to_prometheus().contains(sample));
-    assert_eq!(hosts.host(1).status().alarms, []);
-    let files = hosts.directory(2).files();
-    let kept = files.keys().find_map(|name| name.strip_suffix(".keep"));
-    assert!(files.contains_key(kept.unwrap()));
+    hosts.partition(&[2]);
+    let first = hosts.block_on(group.execute_once("key", &set()));
+    assert_eq!(first, Err(Error::Unknown));
+    hosts.heal();
+    // The group sleeps meanwhile, which stops its own clock.
+    hosts.run_for(20 * SECOND);
+    let retry = hosts.block_on(group.execute_once("key", &set()));
+    assert_eq!(retry, Err(Error::KeyExpired));
 }

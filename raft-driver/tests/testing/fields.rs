@@ -3,12 +3,12 @@
 use std::io;
 use std::marker::PhantomData;
 
-use raft_driver::server::{
-    Alarm, Context, Frozen as _, InMemory, Settings, StateMachine, Streamed,
-};
+use raft_driver::node_io::{Directory as _, file};
+use raft_driver::server::{Context, Frozen as _, InMemory, Settings, StateMachine, Streamed};
 use raft_driver::testing::Cluster;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::SECOND;
 use super::versions::{panic_of, snapshot};
@@ -90,13 +90,6 @@ impl InMemory for Anonymous {
     fn apply(&mut self, _: Set, _: &Context) {}
 }
 
-fn alarms<T: StateMachine>(cluster: &mut Cluster<User>, id: u64) -> Vec<Alarm> {
-    cluster.run_for(2 * SECOND);
-    let status = cluster.handle_as::<T>(id).status();
-    assert!(status.is_ready(), "{status:?}");
-    status.alarms
-}
-
 /// Executes a command, and saves a snapshot at the same node.
 fn save<T: StateMachine<Command = Set>>(cluster: &mut Cluster<User>, id: u64) {
     let call = cluster.handle_as::<T>(id).execute(&set());
@@ -111,151 +104,144 @@ fn snapshots(cluster: &Cluster<User>, id: u64) -> Vec<String> {
 }
 
 #[test]
-fn a_member_that_ignores_a_field_of_a_command_raises_an_alarm_and_goes_on() {
-    let log = OwnLog::default();
-    log.within(|| {
-        let mut cluster = Cluster::new(3, |_| User::default());
-        cluster.restart_as(1, |_| Extended::default());
-        let node = cluster.handle_as::<Extended>(1);
-        let execute = |if_absent| {
-            let address = String::new();
-            node.execute_indexed(&SetIfAbsent { address, if_absent })
-        };
+fn a_member_stops_at_a_field_with_a_value_that_it_would_ignore_until_it_is_upgraded() {
+    let mut cluster = Cluster::new(3, |_| User::default());
+    (1..=2).for_each(|id| cluster.restart_as(id, |_| Extended::default()));
+    let node = cluster.handle_as::<Extended>(1);
+    let execute = |(address, if_absent): (&str, _)| {
+        let address = address.into();
+        node.execute_indexed(&SetIfAbsent { address, if_absent })
+    };
 
-        cluster.block_on(execute(false)).unwrap();
-        cluster.assert_no_alarm();
+    cluster.block_on(execute(("a", false))).unwrap();
+    cluster.assert_no_alarm();
 
-        // Commands that are submitted together take a faster path than the first of them.
-        let calls = [false, true, true].map(execute);
-        let indexes = calls.map(|call| cluster.block_on(call).unwrap().1.index);
-        assert_eq!(alarms::<User>(&mut cluster, 2), [Alarm::FieldIgnored]);
-        assert_eq!(alarms::<Extended>(&mut cluster, 1), []);
-        let text = format!(
-            "`if_absent` of `Set` in the command at index {},",
-            indexes[1]
-        );
-        assert_eq!(log.text().matches(&text).count(), 2, "{}", log.text());
-        assert_eq!(log.text().matches("`if_absent`").count(), 2);
-        assert_says(panic_of(|| cluster.assert_no_alarm()), &text);
+    // Commands that are submitted together take a faster path than the first of them.
+    let calls = [("b", false), ("c", true), ("d", true)].map(execute);
+    let indexes = calls.map(|call| cluster.block_on(call).unwrap().1.index);
+    let text = panic_of(|| cluster.assert_no_alarm());
+    let index = indexes[1];
+    assert_says(
+        &text,
+        &format!("node 3 has stopped: the command at index {index},"),
+    );
+    assert_says(&text, "would ignore the field `if_absent` of `Set`");
 
-        cluster.restart(2);
-        assert_eq!(alarms::<User>(&mut cluster, 2), [Alarm::FieldIgnored]);
-        (2..=3).for_each(|id| cluster.restart_as(id, |_| Extended::default()));
-        cluster.assert_no_alarm();
-    });
+    cluster.restart_as(3, |_| Extended::default());
+    let read = cluster.handle_as::<Extended>(3).read(|it| it.mail.clone());
+    assert_eq!(cluster.block_on(read), Ok(Some("b".into())));
+    cluster.assert_no_alarm();
 }
 
 /// A state that only decodes its commands.
 #[derive(Clone, Serialize, Deserialize)]
-struct Decoding<C>(PhantomData<C>);
+struct Decoding<C, const VERSION: u8 = 0>(PhantomData<C>);
 
-impl<C: Clone + Serialize + DeserializeOwned + Send + 'static> InMemory for Decoding<C> {
+impl<C, const V: u8> InMemory for Decoding<C, V>
+where
+    C: Clone + Serialize + DeserializeOwned + Send + 'static,
+{
     type Command = C;
     type Answer = ();
+    const VERSION: u8 = V;
 
     fn apply(&mut self, _: C, _: &Context) {}
 }
 
+/// Sends the commands from members of a later version, and returns why the old one has stopped.
+fn stop_at<Old>(accepted: &Value, refused: &Value) -> String
+where
+    Old: Clone + Serialize + DeserializeOwned + Send + 'static,
+{
+    let mut cluster = Cluster::new(3, |_| Decoding::<Old>(PhantomData));
+    (1..=2).for_each(|id| cluster.restart_as(id, |_| Decoding::<Value, 1>(PhantomData)));
+    let node = cluster.handle_as::<Decoding<Value, 1>>(1);
+    cluster.block_on(node.execute(accepted)).unwrap();
+    cluster.assert_no_alarm();
+    for call in [node.execute(accepted), node.execute(refused)] {
+        cluster.block_on(call).unwrap();
+    }
+    let text = panic_of(|| cluster.assert_no_alarm());
+    assert_says(&text, "node 3 has stopped");
+    text
+}
+
 #[test]
-fn a_member_that_reads_a_new_command_as_other_raises_an_alarm_and_goes_on() {
+fn a_member_stops_at_a_new_command_that_it_would_read_as_other() {
     #[derive(Clone, Serialize, Deserialize)]
     enum Old {
+        Open,
         #[serde(other)]
         Other,
     }
 
-    let mut cluster = Cluster::new(3, |_| Decoding::<Old>(PhantomData));
-    // A string has the encoding of a unit variant.
-    cluster.restart_as(1, |_| Decoding::<String>(PhantomData));
-    let node = cluster.handle_as::<Decoding<String>>(1);
-    cluster.block_on(node.execute(&"Close".into())).unwrap();
-    cluster.run_for(SECOND);
-
-    let status = cluster.handle(2).status();
-    assert!(status.is_ready());
-    assert_eq!(status.alarms, [Alarm::FieldIgnored]);
-    let text = panic_of(|| cluster.assert_no_alarm());
-    assert_says(text, "the variant `Close` of `Old` in the command");
+    let text = stop_at::<Old>(&json!("Open"), &json!("Close"));
+    assert_says(text, "would ignore an unknown variant of `Old`");
 }
 
 #[test]
-fn a_start_that_drops_a_field_keeps_its_snapshot_until_it_is_released() {
-    let log = OwnLog::default();
-    log.within(|| {
-        let mut cluster = Cluster::new(1, |_| User::default());
-        save::<User>(&mut cluster, 1);
-        let [first] = snapshots(&cluster, 1).try_into().unwrap();
-        let marker = format!("{first}.keep");
+fn a_member_stops_at_a_new_field_of_a_tagged_command() {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Old {
+        Pay { cents: u8 },
+    }
 
-        cluster.restart_as(1, |_| Renamed::default());
-        assert_eq!(alarms::<Renamed>(&mut cluster, 1), [Alarm::FieldIgnored]);
-        assert_says(log.text(), "`mail` of `Renamed` in the snapshot");
-        assert_says(
-            log.text(),
-            &format!("stays in {first} in the data directory"),
-        );
-
-        // The next start ignores nothing, and the snapshot is still kept.
-        save::<Renamed>(&mut cluster, 1);
-        cluster.restart(1);
-        assert_eq!(alarms::<Renamed>(&mut cluster, 1), []);
-        save::<Renamed>(&mut cluster, 1);
-        let files = snapshots(&cluster, 1);
-        assert!(files.contains(&first) && files.contains(&marker) && files.len() == 3);
-        assert_restores_the_mail(&cluster.directory(1).files()[&first]);
-
-        // Another loss takes its place.
-        cluster.restart_as(1, |_| User::default());
-        save::<User>(&mut cluster, 1);
-        let files = snapshots(&cluster, 1);
-        assert!(!files.contains(&first) && files.len() == 3, "{files:?}");
-        assert_says(
-            log.text(),
-            &format!("{first}, which an earlier start has kept"),
-        );
-
-        let marker = files.iter().find(|name| name.ends_with(".keep")).unwrap();
-        raft_driver::node_io::Directory::remove(&mut cluster.directory(1), marker).unwrap();
-        save::<User>(&mut cluster, 1);
-        assert_eq!(snapshots(&cluster, 1).len(), 1);
-    });
+    let pay = |is_dry_run| json!({"type": "Pay", "cents": 1, "is_dry_run": is_dry_run});
+    let text = stop_at::<Old>(&pay(false), &pay(true));
+    assert_says(text, "would ignore the field `is_dry_run`");
 }
 
-/// Restores a file as a backup. A program that lacks the field raises the alarm again.
-fn assert_restores_the_mail(bytes: &[u8]) {
+#[test]
+fn a_program_does_not_start_from_a_snapshot_or_a_backup_of_which_it_would_drop_a_field() {
+    let mut cluster = Cluster::new(1, |_| User::default());
+    save::<User>(&mut cluster, 1);
+    let refusal = cluster
+        .try_restart_as(1, |_| Renamed::default())
+        .unwrap_err();
+    assert_says(&refusal, "would ignore the field `mail` of `Renamed`");
+    assert!(!refusal.to_string().contains(&set().address));
+
+    cluster.restart_as(1, |_| User::default());
+    let mail = cluster.block_on(cluster.handle(1).read(|user| user.mail.clone()));
+    assert_eq!(mail, Ok(Some(set().address)));
+
     let root = tempfile::tempdir().unwrap();
-    let path = root.path().join("kept");
-    std::fs::write(&path, bytes).unwrap();
-    let settings = Settings::new();
+    let path = root.path().join("backup");
+    cluster.block_on(cluster.handle(1).backup(&path)).unwrap();
+    cluster.wipe(1);
     let members = [(1, "node-1".into())];
     let from = (Some(&*path), None);
-
-    let mut cluster = Cluster::unstarted(1, settings.clone(), 1, |_| User::default());
-    let node = cluster.start(1, &settings, &members, from, User::default());
-    let node = node.unwrap();
-    let mail = cluster.block_on(node.read(|user| user.mail.clone()));
-    assert_eq!(mail, Ok(Some(set().address)));
-    cluster.assert_no_alarm();
-
-    cluster.wipe(1);
-    let node = cluster.start(1, &settings, &members, from, Renamed::default());
-    cluster
-        .block_on(node.as_ref().unwrap().read(|_| ()))
-        .unwrap();
-    assert_says(
-        panic_of(|| cluster.assert_no_alarm()),
-        "`mail` of `Renamed`",
-    );
+    let started = cluster.start(1, &Settings::new(), &members, from, Renamed::default());
+    assert_says(started.unwrap_err(), "`mail` of `Renamed`");
 }
 
 #[test]
-fn a_field_that_is_dropped_on_purpose_raises_no_alarm_and_keeps_no_snapshot() {
+fn a_snapshot_that_an_earlier_release_has_marked_is_kept_until_it_is_released() {
+    let mut cluster = Cluster::new(1, |_| User::default());
+    save::<User>(&mut cluster, 1);
+    let [first] = snapshots(&cluster, 1).try_into().unwrap();
+    let marker = format!("{first}.keep");
+    file::replace(&mut cluster.directory(1), &marker, b"").unwrap();
+
+    save::<User>(&mut cluster, 1);
+    cluster.restart(1);
+    save::<User>(&mut cluster, 1);
+    let files = snapshots(&cluster, 1);
+    assert!(files.contains(&first) && files.contains(&marker) && files.len() == 3);
+
+    cluster.directory(1).remove(&marker).unwrap();
+    save::<User>(&mut cluster, 1);
+    assert_eq!(snapshots(&cluster, 1).len(), 1);
+}
+
+#[test]
+fn a_field_is_dropped_from_a_snapshot_on_purpose() {
     let mut cluster = Cluster::new(1, |_| User::default());
     save::<User>(&mut cluster, 1);
     cluster.restart_as(1, |_| Anonymous::default());
     save::<Anonymous>(&mut cluster, 1);
-    assert_eq!(alarms::<Anonymous>(&mut cluster, 1), []);
-    assert_eq!(snapshots(&cluster, 1).len(), 1);
+    cluster.assert_no_alarm();
 }
 
 /// `Renamed` as a state on disk, which reads its snapshot only in `restore`.
@@ -286,24 +272,26 @@ impl StateMachine for OnDisk {
     }
 }
 
-/// The alarms of a node of this program that gets the leader's snapshot.
-fn alarms_after_transfer<T: StateMachine + Default>() -> Vec<Alarm> {
-    let mut cluster = Cluster::new(1, |_| User::default());
-    // The log before the snapshot is dropped, because no member needs it.
-    save::<User>(&mut cluster, 1);
-    cluster.join(2);
-    cluster.restart_as(2, |_| T::default());
-    let added = cluster.handle(1).add_learner(2, "node-2");
-    cluster.block_on(added).unwrap();
-    let alarms = alarms::<T>(&mut cluster, 2);
-    let counters = cluster.handle_as::<T>(2).status().counters;
-    assert_eq!(counters.snapshots_installed, 1);
-    alarms
+/// Sends the leader's snapshot to a node of this program, and returns the log.
+fn transfer<T: StateMachine + Default>(is_ready: bool) -> String {
+    let log = OwnLog::default();
+    log.within(|| {
+        let mut cluster = Cluster::new(1, |_| User::default());
+        // The log before the snapshot is dropped, because no member needs it.
+        save::<User>(&mut cluster, 1);
+        cluster.join(2);
+        cluster.restart_as(2, |_| T::default());
+        let node = cluster.handle_as::<T>(2);
+        let _added = cluster.handle(1).add_learner(2, "node-2");
+        cluster.run_for(10 * SECOND);
+        assert_eq!(node.status().is_ready(), is_ready);
+    });
+    log.text()
 }
 
 #[test]
-fn a_field_that_is_ignored_in_the_snapshot_of_a_leader_raises_the_alarm() {
-    assert_eq!(alarms_after_transfer::<User>(), []);
-    assert_eq!(alarms_after_transfer::<Renamed>(), [Alarm::FieldIgnored]);
-    assert_eq!(alarms_after_transfer::<OnDisk>(), [Alarm::FieldIgnored]);
+fn a_member_does_not_serve_the_snapshot_of_a_leader_of_which_it_would_drop_a_field() {
+    transfer::<User>(true);
+    assert_says(transfer::<Renamed>(false), "`mail` of `Renamed`");
+    assert_says(transfer::<OnDisk>(false), "`mail` of `Renamed`");
 }

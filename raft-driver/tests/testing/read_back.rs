@@ -9,7 +9,6 @@ use serde_json::Value;
 
 use super::SECOND;
 use crate::common::assert_says;
-use crate::log::OwnLog;
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(tag = "type")]
@@ -17,11 +16,19 @@ enum Rule {
     Block { address: IpAddr },
 }
 
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Limit {
+    Percent(u8),
+    Bytes(u64),
+}
+
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct State {
     padding: String,
     rule: Option<Rule>,
     latest: Option<Value>,
+    limit: Option<Limit>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -29,6 +36,11 @@ enum Command {
     Pad(usize),
     Block(Option<IpAddr>),
     Set(Value),
+    /// Sets `latest`, unless it is `None`.
+    Patch {
+        latest: Option<Value>,
+    },
+    Limit(u64),
     /// Sets `latest` to arrays that are nested this deeply.
     Nest(usize),
 }
@@ -42,6 +54,8 @@ impl InMemory for State {
             Command::Pad(bytes) => self.padding = "x".repeat(bytes),
             Command::Block(address) => self.rule = address.map(|address| Rule::Block { address }),
             Command::Set(value) => self.latest = Some(value),
+            Command::Patch { latest } => self.latest = latest.or(self.latest.take()),
+            Command::Limit(bytes) => self.limit = Some(Limit::Bytes(bytes)),
             Command::Nest(depth) => {
                 let nest = |inner, _| Value::Array(vec![inner]);
                 self.latest = Some((0..depth).fold(Value::Null, nest));
@@ -97,28 +111,73 @@ fn only_a_snapshot_above_the_limit_is_not_read_back() {
 }
 
 #[test]
-fn a_some_of_nil_raises_an_alarm_and_does_not_fail_the_snapshot() {
-    let log = OwnLog::default();
-    log.within(|| {
+fn the_log_is_kept_for_a_state_that_would_come_back_changed() {
+    let root = tempfile::tempdir().unwrap();
+    for (command, field, cure) in [
+        (
+            Command::Set(Value::Null),
+            "`latest`",
+            Command::Set(1.into()),
+        ),
+        (Command::Limit(100), "`limit`", Command::Limit(1000)),
+    ] {
         let mut cluster = Cluster::new(1, |_| State::default());
-        let lossy = (Ok(()), vec![Alarm::SnapshotLossy]);
-        assert_eq!(save(&mut cluster, &Command::Set(Value::Null)), lossy);
-        assert_eq!(save(&mut cluster, &Command::Pad(1)), lossy);
-        let text = "the field `latest` of `State` has a `Some`";
-        assert_eq!(log.text().matches(text).count(), 1);
-        assert_eq!(
-            save(&mut cluster, &Command::Set(1.into())),
-            (Ok(()), vec![])
-        );
+        let (saved, alarms) = save(&mut cluster, &command);
+        let text = format!("the field {field} of `State` would be read back changed");
+        assert_says(saved.unwrap_err(), &text);
+        assert_eq!(alarms, [Alarm::SnapshotUnreadable]);
+        let backup = cluster.handle(1).backup(root.path().join("backup"));
+        assert_says(cluster.block_on(backup).unwrap_err(), &text);
 
-        // `verify` cannot see the loss in its digests, so it raises the alarm too.
-        let node = cluster.handle(1);
-        cluster
-            .block_on(node.execute(&Command::Set(Value::Null)))
-            .unwrap();
-        assert!(cluster.block_on(node.verify()).unwrap().is_unanimous());
-        assert_eq!(node.status().alarms, [Alarm::SnapshotLossy]);
-    });
+        cluster.restart(1);
+        let is_kept = |it: &State| it.latest.is_some() || matches!(it.limit, Some(Limit::Bytes(_)));
+        assert_eq!(cluster.block_on(cluster.handle(1).read(is_kept)), Ok(true));
+        assert_eq!(save(&mut cluster, &cure), (Ok(()), vec![]));
+    }
+}
+
+#[test]
+fn a_command_that_would_be_read_back_changed_is_refused_without_an_effect() {
+    let mut cluster = Cluster::new(1, |_| State::default());
+    let node = cluster.handle(1);
+    let patch = |value| Command::Patch {
+        latest: Some(value),
+    };
+    cluster.block_on(node.execute(&patch(1.into()))).unwrap();
+    let applied_index = node.status().applied_index;
+
+    let null = patch(Value::Null);
+    for call in [node.execute(&null), node.execute_once("key", &null)] {
+        let error = cluster.block_on(call).unwrap_err();
+        assert!(matches!(error, Error::Invalid(_)));
+        assert_says(&error, "the field `latest` of `Command`");
+        assert_says(&error, "use an enum");
+    }
+    assert_eq!(node.status().applied_index, applied_index);
+}
+
+#[test]
+fn an_answer_that_would_come_back_changed_is_reported_as_lost() {
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Paid(u8);
+
+    impl InMemory for Paid {
+        type Command = u8;
+        type Answer = Option<()>;
+
+        fn apply(&mut self, amount: u8, _: &Context) -> Option<()> {
+            self.0 = self.0.checked_add(amount)?;
+            Some(())
+        }
+    }
+
+    let mut cluster = Cluster::new(3, |_| Paid(0));
+    let mut pay = |id, key| cluster.block_on(cluster.handle(id).execute_once(key, &200));
+    assert_eq!(
+        [pay(1, "a"), pay(2, "a")],
+        [Ok(Some(())), Err(Error::AnswerLost)]
+    );
+    assert_eq!([pay(1, "b"), pay(2, "b")], [Ok(None), Ok(None)]);
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -202,11 +261,7 @@ fn a_state_that_is_nested_as_deeply_as_a_snapshot_allows_is_verified() {
         cluster
             .block_on(node.execute(&Command::Nest(2047)))
             .unwrap();
-        let text = cluster.block_on(node.verify()).unwrap_err().to_string();
-        assert!(
-            text.contains("depth limit") && !text.contains("snapshot"),
-            "{text}"
-        );
+        assert!(cluster.block_on(node.verify()).unwrap().is_unanimous());
     });
     test.unwrap().join().unwrap();
 }

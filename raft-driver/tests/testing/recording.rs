@@ -146,7 +146,7 @@ fn a_lost_field_of_a_tagged_type_is_named_and_an_alias_is_not() {
     let directory = recorded::<List<Tagged<User>>>(&users);
     replay(&directory, List::<Tagged<User>>::default).unwrap();
     replay(&directory, List::<Tagged<Aliased>>::default).unwrap();
-    let text = "ignores the field \"mail\" in the recorded command";
+    let text = "ignores the field `mail` of `";
     assert_finds::<List<Tagged<Renamed>>>(&directory, DifferenceKind::LostField, 2, text);
 
     let directory = recorded::<List<User>>(&users.map(|Tagged::User(user)| user));

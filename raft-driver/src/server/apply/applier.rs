@@ -23,7 +23,6 @@ use raft_core::adapter::{command_header, split_command};
 use raft_core::{Entry, EntryId, EntryKind, GroupId, LogIndex};
 
 use super::digest::Hashes;
-use super::ignored::Ignored;
 use crate::server::calls::call::Reply;
 use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
@@ -55,9 +54,6 @@ pub(crate) trait App: Send {
 
     /// The size of the state, if it reports one.
     fn size_bytes(&self) -> Option<u64>;
-
-    /// The fields of commands and snapshots that the program has ignored. The list only grows.
-    fn ignored(&self) -> &[Ignored];
 
     /// Freezes the state in order to compute its digest.
     fn digest(&self) -> Hasher;

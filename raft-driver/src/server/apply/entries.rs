@@ -9,7 +9,7 @@
 //! skips internal entries and duplicates, and yields the commands to the state machine.
 
 use std::any::Any;
-use std::io;
+use std::cmp::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use raft_core::adapter::split_command;
@@ -18,10 +18,9 @@ use serde::de::DeserializeOwned;
 
 use super::applier::Entries;
 use super::idempotency::{Keys, Seen};
-use super::ignored::{self, Ignored};
 use super::state_wrapper::Clock;
 use crate::server::calls::call::{Reply, Slot, answer};
-use crate::server::format::codec;
+use crate::server::format::codec::{self, Writer};
 use crate::server::format::envelope::{self, Body, Envelope, Note};
 use crate::server::prelude::*;
 use crate::server::report::error::catch_panic;
@@ -53,7 +52,6 @@ pub(crate) struct Run<'a, 'b> {
     pub(crate) keys: &'b mut Keys,
     /// The version of the state machine that the group has committed.
     pub(crate) version: &'b mut u8,
-    pub(crate) ignored: &'b mut Vec<Ignored>,
     /// A state on disk already contains the commands up to this index, so they are not applied
     /// again.
     pub(crate) contained: u64,
@@ -135,7 +133,12 @@ impl<'a> Run<'a, '_> {
                 continue;
             }
 
-            let command = self.decode(bytes, index).map_err(|error| {
+            let command = match envelope.version.cmp(&S::VERSION) {
+                Ordering::Equal => codec::decode(bytes),
+                Ordering::Less => codec::decode_foreign(bytes, Writer::Earlier),
+                Ordering::Greater => codec::decode_foreign(bytes, Writer::Later),
+            };
+            let command = command.map_err(|error| {
                 Stop::State(format!(
                     "the command at index {index}, written by version {} of the state machine, \
                      cannot be read by this version {} ({error}); restart the node with a program \
@@ -177,19 +180,9 @@ impl<'a> Run<'a, '_> {
         Ok(())
     }
 
-    /// Decodes the command at `index`, and notes the fields that its type ignores.
-    #[inline]
-    fn decode<T: DeserializeOwned>(&mut self, bytes: &[u8], index: u64) -> io::Result<T> {
-        let (command, fields) = codec::decode(bytes)?;
-        if !fields.is_empty() {
-            ignored::note(self.ignored, fields, ignored::Source::Command(index));
-        }
-        Ok(command)
-    }
-
     /// The fast path for commands that were proposed together. Applies the next commands while they
-    /// have no key, and have the same term and clocks as the one just applied. For such commands,
-    /// [`step`](Self::step) would change only the index.
+    /// have no key, are of this program's version, and have the same term and clocks as the one just
+    /// applied. For such commands, [`step`](Self::step) would change only the index.
     fn apply_alike<S: StateMachine>(
         &mut self,
         state: &mut S,
@@ -201,9 +194,9 @@ impl<'a> Run<'a, '_> {
         // A command that cannot be decoded is left to `step`, which reports it.
         while let Some((term, payload, rest)) = split_command(encoded)
             && u64::from(term.value()) == context.term
-            && let Some(bytes) = envelope::command_at(payload, clocks)
+            && let Some(bytes) = envelope::command_at(payload, S::VERSION, clocks)
             && !self.entries.is_cancelled()
-            && let Ok(command) = self.decode(bytes, context.index + 1)
+            && let Ok(command) = codec::decode(bytes)
         {
             encoded = rest;
             context.index += 1;
@@ -225,12 +218,15 @@ impl<'a> Run<'a, '_> {
 
     /// Stores an answer under its idempotency key, if it has one, and passes it to a local caller.
     #[inline]
-    fn answer<T: serde::Serialize + Send + 'static>(&mut self, caller: &Caller<'_>, output: T) {
-        if let Some(record) = caller.record {
-            let mut bytes = Vec::new();
-            if codec::encode(&output, &mut bytes).is_ok() {
-                self.keys.keep_answer(record, &bytes);
-            }
+    fn answer<T>(&mut self, caller: &Caller<'_>, output: T)
+    where
+        T: serde::Serialize + DeserializeOwned + Send + 'static,
+    {
+        // An answer that would come back changed is not kept, so a retry reports it as lost.
+        if let Some(record) = caller.record
+            && let Ok(bytes) = codec::encode_answer(&output)
+        {
+            self.keys.keep_answer(record, &bytes);
         }
         if let Some(reply) = caller.reply {
             finish(reply, self.cluster, caller.index, output);
@@ -261,7 +257,7 @@ pub(crate) fn answer_retry<S: StateMachine>(
     match seen {
         Seen::New | Seen::NoRoom => reply.fail(Error::Busy),
         Seen::Applied(bytes) => match bytes.map(codec::decode::<S::Answer>) {
-            Some(Ok((earlier, _))) => finish(reply, cluster, index, earlier),
+            Some(Ok(earlier)) => finish(reply, cluster, index, earlier),
             Some(Err(_)) | None => reply.fail(Error::AnswerLost),
         },
     }

@@ -22,9 +22,7 @@ use super::applier::{App, Content, Entries, Export, Extent, Format, Hasher, Load
 use super::digest;
 use super::entries::{self, Run};
 use super::idempotency::{Keys, Seen};
-use super::ignored::{self, Ignored, Source};
 use crate::server::calls::call::Reply;
-use crate::server::format::codec::{self, Field};
 use crate::server::format::roster::Roster;
 use crate::server::format::sections::{read_array, read_section, write_section};
 use crate::server::prelude::*;
@@ -85,8 +83,6 @@ struct Value<T> {
     version: u8,
     /// `None` if the state was not read: the file has none, or it is not needed.
     state: Option<T>,
-    /// The fields that were ignored when the state was read.
-    ignored: Vec<Field>,
 }
 
 /// A user's state machine, with the replicated data that the node keeps beside it.
@@ -97,7 +93,6 @@ pub(crate) struct Typed<S> {
     /// The version floor after the entries that are applied. The replica's list of members has the
     /// floor too, but of all delivered entries, which may be more.
     version: u8,
-    ignored: Vec<Ignored>,
     /// A state on disk already contains the commands up to this index, so they are not applied
     /// again.
     contained: u64,
@@ -122,7 +117,6 @@ impl<S: StateMachine> Typed<S> {
             clock: Clock::default(),
             keys: Keys::default(),
             version: 0,
-            ignored: Vec::new(),
         }
     }
 }
@@ -166,7 +160,6 @@ impl<S: StateMachine> App for Typed<S> {
             clock: &mut self.clock,
             keys: &mut self.keys,
             version: &mut self.version,
-            ignored: &mut self.ignored,
             contained: self.contained,
             cluster: self.cluster,
         };
@@ -182,10 +175,6 @@ impl<S: StateMachine> App for Typed<S> {
 
     fn size_bytes(&self) -> Option<u64> {
         self.state.size_bytes()
-    }
-
-    fn ignored(&self) -> &[Ignored] {
-        &self.ignored
     }
 
     fn digest(&self) -> Hasher {
@@ -243,16 +232,7 @@ impl<S: StateMachine> App for Typed<S> {
         };
 
         let failed = |error| Stop::State(format!("the state machine's `restore` failed: {error}"));
-        // A streamed state is read only now.
-        let (restored, ignored) = codec::watch(|| self.state.restore(state));
-        restored.map_err(failed)?;
-        for fields in [value.ignored, ignored] {
-            ignored::note(
-                &mut self.ignored,
-                fields,
-                Source::Snapshot(self.clock.index),
-            );
-        }
+        self.state.restore(state).map_err(failed)?;
 
         // `restore` may have dropped the owner.
         self.cluster.map_or(Ok(()), |cluster| self.bind(cluster))?;
@@ -342,7 +322,7 @@ fn load<S: StateMachine>(mut reader: SnapshotReader, extent: Extent) -> io::Resu
         }
         _ => true,
     };
-    let (state, ignored) = codec::watch(|| needs_state.then(|| read_state::<S>(reader)));
+    let state = needs_state.then(|| read_state::<S>(reader));
 
     let clock = header.clock;
     let value = Value {
@@ -351,7 +331,6 @@ fn load<S: StateMachine>(mut reader: SnapshotReader, extent: Extent) -> io::Resu
         keys,
         version: header.roster.floor,
         state: state.transpose()?,
-        ignored,
     };
     Ok(Loaded {
         last: EntryId::new(LogIndex::new(clock.index), Term::new(clock.term)),

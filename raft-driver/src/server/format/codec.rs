@@ -1,31 +1,30 @@
 //! Encodes the application's commands, answers and snapshots as MessagePack with field names.
 //!
 //! The format is self-describing, so `serde_json::Value` and fields with a default work. But serde
-//! loses data in three ways without an error, and this module reports them:
+//! can lose data without an error, and this module makes an error of that:
 //!
-//! - A struct ignores the fields that it does not have. [`decoder`] names them.
-//! - An enum reads a variant that it does not have as its `#[serde(other)]`. [`variant`] names it.
-//! - A `Some` whose content is encoded as nil is read back as `None`. [`encoder`] counts those.
+//! - A struct ignores the fields that it does not have. [`decoder`] finds them.
+//! - An enum reads a variant that it does not have as its `#[serde(other)]`. [`variant`] finds it.
+//! - Tagged, untagged and flattened types do both out of the decoder's sight. [`hidden`] finds that.
+//! - Different values have the same bytes, such as `Some(None)` and `None`. Their [`shape`] differs.
 //!
 //! serde presents a `Vec<u8>` as a sequence of numbers, which is slow and half as long again. So
 //! [`encode_command`] writes such a sequence as a byte string where the type cannot tell the
 //! difference. Answers and snapshots keep the plain encoding, since members compare its digest.
 //!
-//! A snapshot is read by the application's own code, through `Frozen`, which has no way to return
-//! what it has ignored. So `read` leaves that with its thread, for [`watch`].
-//!
 //! The application's types are compiled again for each type of serializer and deserializer that
-//! they meet. So the wrappers never hand a value to rmp-serde directly, however deep it is: that
+//! they meet. So the decoder never hands a value to rmp-serde directly, however deep it is: that
 //! second path would make the code of those types almost half as large again.
 
 mod decoder;
-mod encoder;
+mod hidden;
+mod redact;
+mod shape;
 mod skipped;
 mod variant;
 
-use std::cell::RefCell;
-use std::fmt;
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
+use std::{any, error, fmt};
 
 use rmp_serde::config::BytesMode;
 use serde::Serialize;
@@ -34,9 +33,8 @@ use serde::de::DeserializeOwned;
 use crate::server::prelude::*;
 use crate::server::report::error::invalid_data;
 use decoder::Findings;
-pub(crate) use encoder::NilSomes;
-#[cfg(feature = "testing")]
-pub(crate) use skipped::Skipped;
+pub(crate) use hidden::Writer;
+pub(crate) use shape::Shape;
 
 /// The deepest nesting of sequences, maps and structs in a command or an answer. Decoding is
 /// recursive, and a command is also decoded on the stack of the thread that submits it.
@@ -46,77 +44,105 @@ const SNAPSHOT_DEPTH_MAX: usize = 1024;
 /// The deepest nesting that a new command may have. It also counts the enums around those
 /// containers, which rmp-serde's limit does not. A stored value may be deeper.
 const NEW_COMMAND_DEPTH_MAX: usize = 2 * COMMAND_DEPTH_MAX;
-/// The number of different fields that are reported of one value.
-const FIELDS_MAX: usize = 16;
+/// The name under which serde writes a `SocketAddr`.
+const SOCKET_ADDRESS: &str = "SocketAddr";
 
 /// A field or a variant of one of the application's types.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Field {
     /// The name of the struct or the enum.
     owner: &'static str,
-    name: String,
-    pub(crate) kind: FieldKind,
+    kind: FieldKind,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum FieldKind {
-    Field,
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum FieldKind {
+    Field(Option<String>),
+    /// It is not named, because any stored text can be taken for the name of a variant.
     Variant,
 }
 
+/// A stored key, if it looks like the name of a field. Any other may be the application's data.
+fn name_of_field(key: &str) -> Option<&str> {
+    let is_allowed = |it: char| it.is_alphanumeric() || it == '_' || it == '-';
+    (key.len() <= 100 && key.chars().all(is_allowed)).then_some(key)
+}
+
 impl Field {
-    /// The name may come from a file, so it is escaped and truncated.
     #[cold]
     fn new(owner: &'static str, name: &str) -> Self {
-        let name = name.escape_debug().take(100).collect();
-        let kind = FieldKind::Field;
-        Field { owner, name, kind }
+        let kind = FieldKind::Field(name_of_field(name).map(Into::into));
+        Field { owner, kind }
     }
 
     #[cold]
-    fn variant(owner: &'static str, name: &str) -> Self {
-        Field {
-            kind: FieldKind::Variant,
-            ..Field::new(owner, name)
-        }
+    const fn variant(owner: &'static str) -> Self {
+        let kind = FieldKind::Variant;
+        Field { owner, kind }
     }
 }
 
 impl fmt::Display for Field {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            FieldKind::Field => "field",
-            FieldKind::Variant => "variant",
+        let owner = self.owner;
+        match &self.kind {
+            FieldKind::Field(Some(name)) => write!(f, "the field `{name}` of `{owner}`"),
+            FieldKind::Field(None) => write!(f, "a field of `{owner}`"),
+            FieldKind::Variant => write!(f, "an unknown variant of `{owner}`"),
+        }
+    }
+}
+
+/// The cause of an error if the bytes have a variant, or a field with a value, that their type
+/// does not have.
+#[derive(Debug)]
+pub(crate) struct Ignored(pub(crate) Field);
+
+impl Ignored {
+    pub(crate) fn cause_of(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
+}
+
+impl fmt::Display for Ignored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cure = match self.0.kind {
+            FieldKind::Field(_) => {
+                "let it read that field, with `#[serde(alias)]` after a rename, or declare the \
+                 field as `serde::de::IgnoredAny` to drop it on purpose"
+            }
+            FieldKind::Variant => {
+                "add that variant, or make it an `alias` of the `#[serde(other)]` one to drop it \
+                 on purpose"
+            }
         };
-        write!(f, "the {kind} `{}` of `{}`", self.name, self.owner)
+        write!(f, "this program would ignore {}; {cure}", self.0)
     }
 }
 
-/// Adds a field to a list, unless the list has it or is full.
-fn add_field(fields: &mut Vec<Field>, field: Field) {
-    if fields.len() < FIELDS_MAX && !fields.contains(&field) {
-        fields.push(field);
-    }
+impl error::Error for Ignored {}
+
+#[cold]
+fn ignores(field: Field) -> io::Error {
+    io::Error::new(ErrorKind::Unsupported, Ignored(field))
 }
 
-std::thread_local! {
-    /// The variants, and the fields with a value, that the types which read snapshots do not have.
-    static IGNORED: RefCell<Vec<Field>> = RefCell::default();
-}
-
-/// Calls `run`, and also returns what `read` has ignored on this thread meanwhile.
-pub(crate) fn watch<T>(run: impl FnOnce() -> T) -> (T, Vec<Field>) {
-    let outer = IGNORED.take();
-    let result = run();
-    (result, IGNORED.replace(outer))
-}
-
-/// An `InvalidData` error. The message may quote a user's data, so it is escaped and truncated.
+/// An `InvalidData` error. The message may quote a caller's data, so it is escaped and truncated.
 #[cold]
 fn invalid(error: impl ToString) -> io::Error {
     let text = error.to_string();
     let text: String = text.escape_debug().take(500).collect();
     invalid_data(text)
+}
+
+/// The error for stored bytes that do not fit their type. It quotes none of them.
+#[cold]
+fn misfit(error: &rmp_serde::decode::Error, findings: &Findings) -> io::Error {
+    let mut text: String = redact::describe(error).escape_debug().take(500).collect();
+    if let Some((owner, name)) = findings.last_field.get() {
+        text = format!("{text}, at or after {}", Field::new(owner, name));
+    }
+    io::Error::new(ErrorKind::Unsupported, text)
 }
 
 #[inline]
@@ -125,18 +151,89 @@ pub(crate) fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> io::Result<()
 }
 
 #[inline]
-fn decode_into<T: DeserializeOwned>(bytes: &[u8], findings: &Findings) -> io::Result<T> {
+fn decode_into<T: DeserializeOwned>(
+    bytes: &[u8],
+    findings: &Findings,
+) -> Result<T, rmp_serde::decode::Error> {
     let mut from = rmp_serde::Deserializer::from_read_ref(bytes);
     from.set_max_depth(COMMAND_DEPTH_MAX);
-    decoder::deserialize(&mut from, findings).map_err(invalid)
+    decoder::deserialize(&mut from, findings)
 }
 
-/// Decodes a stored command or answer, and also returns the fields that its type has ignored.
 #[inline]
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<(T, Vec<Field>)> {
+fn decode_whole<T: DeserializeOwned>(bytes: &[u8], findings: &Findings) -> io::Result<T> {
+    match decode_into(bytes, findings) {
+        Ok(value) => match findings.ignored.get() {
+            None => Ok(value),
+            Some(field) => Err(ignores(Field::clone(field))),
+        },
+        Err(error) => Err(misfit(&error, findings)),
+    }
+}
+
+/// Decodes a stored command or answer. It fails if the type [ignores](Ignored) a part of it.
+#[inline]
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+    decode_whole(bytes, &Findings::default())
+}
+
+/// Like [`decode`], for a command of another version of the program. It also finds what tagged,
+/// untagged and flattened types ignore, for which it encodes such a command again.
+#[cold]
+pub(crate) fn decode_foreign<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    writer: Writer,
+) -> io::Result<T> {
     let findings = Findings::default();
-    let value = decode_into(bytes, &findings)?;
-    Ok((value, findings.ignored.into_inner()))
+    let value = decode_whole(bytes, &findings)?;
+    let encoded = |value: &T| {
+        let mut again = Vec::new();
+        encode(value, &mut again).ok().map(|()| again)
+    };
+    let recode = |edited: &[u8]| encoded(&decode(edited).ok()?);
+    if findings.is_ambiguous.get()
+        && let Some(again) = encoded(&value)
+        && let Some(field) =
+            hidden::ignored(any::type_name::<T>(), (bytes, &again), writer, &recode)
+    {
+        return Err(ignores(field));
+    }
+    Ok(value)
+}
+
+/// Decodes what was just encoded of a value, and fails unless that gives the same value.
+#[inline]
+fn read_back<T: Serialize + DeserializeOwned>(
+    written: &T,
+    bytes: &[u8],
+    findings: &Findings,
+) -> io::Result<T> {
+    match decode_into(bytes, findings) {
+        Ok(read) if findings.is_ambiguous.get() => check_same(written, read, findings),
+        Ok(read) if findings.has_none.get() && Shape::has_fragile_part(written) => {
+            check_same(written, read, findings)
+        }
+        Ok(read) => Ok(read),
+        Err(error) => Err(invalid(error)),
+    }
+}
+
+fn check_same<T: Serialize>(written: &T, read: T, findings: &Findings) -> io::Result<T> {
+    if let Some(field) = findings.ignored.get() {
+        return Err(invalid_data(format!(
+            "{field} is written and not read; use `#[serde(skip)]` in place of \
+             `skip_deserializing`, and the same name in both directions"
+        )));
+    }
+    Shape::compare(written, &read).map_or(Ok(read), |change| Err(invalid_data(change)))
+}
+
+/// Encodes an answer that is kept for a retry. It fails if the retry would get another value.
+pub(crate) fn encode_answer<T: Serialize + DeserializeOwned>(answer: &T) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    encode(answer, &mut bytes)?;
+    read_back(answer, &bytes, &Findings::default())?;
+    Ok(bytes)
 }
 
 /// Appends a command that is not in the log yet, and returns it as the members will decode it.
@@ -148,8 +245,8 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<(T, Vec<Fi
 ///
 /// # Errors
 ///
-/// The command is longer than `bytes_max`, is nested too deeply, or cannot be written or read back.
-/// What was written of it stays in `out`.
+/// The command is longer than `bytes_max`, is nested too deeply, cannot be written or read back, or
+/// would be read back changed. What was written of it stays in `out`.
 #[inline]
 pub(crate) fn encode_command<T: Serialize + DeserializeOwned>(
     command: &T,
@@ -164,7 +261,7 @@ pub(crate) fn encode_command<T: Serialize + DeserializeOwned>(
         let written = command.serialize(&mut into.with_bytes(mode));
         let bytes = out.get(start..).unwrap_or_default();
         let decoded = match written {
-            Ok(()) if bytes.len() <= bytes_max => decode_into(bytes, &findings),
+            Ok(()) if bytes.len() <= bytes_max => read_back(command, bytes, &findings),
             Ok(()) => Err(invalid("it is too long")),
             Err(error) => Err(invalid(error)),
         };
@@ -176,30 +273,21 @@ pub(crate) fn encode_command<T: Serialize + DeserializeOwned>(
     }
 }
 
-/// Decodes a value without its own type. Each enum then counts as a level of nesting too.
-#[cfg(feature = "testing")]
-pub(crate) fn decode_untyped<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> io::Result<T> {
-    let mut from = rmp_serde::Deserializer::from_read_ref(bytes);
-    from.set_max_depth(2 * SNAPSHOT_DEPTH_MAX);
-    T::deserialize(&mut from).map_err(invalid)
-}
-
 /// Encodes a value into a stream, such as a snapshot file. An I/O error is passed on as it is.
-pub(crate) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<NilSomes> {
+pub(crate) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
     use rmp_serde::encode::Error;
     // The encoder writes each number separately. The buffer saves a dynamic call for each of them.
     let mut out = BufWriter::new(out);
     let mut into = rmp_serde::Serializer::new(&mut out).with_struct_map();
-    let nil_somes = encoder::serialize(value, &mut into).map_err(|error| match error {
+    value.serialize(&mut into).map_err(|error| match error {
         Error::InvalidValueWrite(error) => error.into(),
         error => invalid(error),
     })?;
-    out.flush()?;
-    Ok(nil_somes)
+    out.flush()
 }
 
 /// Decodes a value from a stream. An I/O error is passed on as it is. Data that does not fit the
-/// type is `Unsupported`.
+/// type, or of which the type [ignores](Ignored) a part, is `Unsupported`.
 pub(crate) fn read<T: DeserializeOwned>(from: impl Read) -> io::Result<T> {
     use rmp_serde::decode::Error;
     let mut from = rmp_serde::Deserializer::new(from);
@@ -207,13 +295,10 @@ pub(crate) fn read<T: DeserializeOwned>(from: impl Read) -> io::Result<T> {
     let findings = Findings::default();
     let value = decoder::deserialize(&mut from, &findings).map_err(|error| match error {
         Error::InvalidMarkerRead(error) | Error::InvalidDataRead(error) => error,
-        error => io::Error::new(ErrorKind::Unsupported, invalid(error).to_string()),
+        error => misfit(&error, &findings),
     })?;
-
-    for field in findings.ignored.into_inner() {
-        IGNORED.with_borrow_mut(|ignored| add_field(ignored, field));
-    }
-    Ok(value)
+    let ignored = findings.ignored.into_inner();
+    ignored.map_or(Ok(value), |field| Err(ignores(*field)))
 }
 
 #[cfg(test)]

@@ -146,14 +146,14 @@ impl<'a> Envelope<'a> {
     }
 }
 
-/// Returns the encoded command, if the payload is a command without a key whose wall and monotonic
-/// clocks equal `clocks`.
+/// Returns the encoded command, if the payload is a command of this version without a key, whose
+/// wall and monotonic clocks equal `clocks`.
 #[inline]
-pub(crate) fn command_at(payload: &[u8], clocks: (u64, u64)) -> Option<&[u8]> {
+pub(crate) fn command_at(payload: &[u8], version: u8, clocks: (u64, u64)) -> Option<&[u8]> {
     let (header, bytes) = payload.split_first_chunk::<HEADER_BYTES>()?;
     let mut fields = header.get(CLOCKS..)?;
     let stamped = (take_u64(&mut fields)?, take_u64(&mut fields)?);
-    (header.first() == Some(&COMMAND) && stamped == clocks).then_some(bytes)
+    (header[0] == COMMAND && header[1] == version && stamped == clocks).then_some(bytes)
 }
 
 /// Decodes the body of a change or a note.

@@ -19,13 +19,14 @@ use crate::server::apply::digest::Hashes;
 use crate::server::calls::call::{Reply, answer};
 use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
-use crate::server::report::error::{catch_panic, invalid_input};
+use crate::server::report::error::{catch_panic, invalid_data, invalid_input};
 use crate::server::state::lossy;
 use crate::server::storage::backup::Backup;
 use crate::server::storage::{Storage, kept};
 use crate::server::{Error, Stop};
 
-/// The cause of a snapshot's failure if the file is intact, and the state machine cannot load it.
+/// The cause of a snapshot's failure if the file is intact, and the state machine cannot load it
+/// as it was.
 #[derive(Debug)]
 pub(crate) struct Unreadable(io::Error);
 
@@ -72,8 +73,6 @@ pub(crate) struct Saver {
     pub(crate) saved: Option<io::Result<Snapshot>>,
     /// The result of [`Task::Digest`].
     pub(crate) digested: Option<(LogIndex, io::Result<Hashes>)>,
-    /// Where the state of the last task has a `Some` that is read back as `None`, if it has one.
-    pub(crate) nil_some: Option<String>,
 }
 
 impl Saver {
@@ -85,7 +84,6 @@ impl Saver {
             task: None,
             saved: None,
             digested: None,
-            nil_some: None,
         }
     }
 
@@ -95,10 +93,6 @@ impl Saver {
     }
 
     pub(crate) fn run(&mut self) {
-        self.nil_some = lossy::watch(self.read_back_bytes_max, || self.run_task());
-    }
-
-    fn run_task(&mut self) {
         match self.task.take() {
             Some(Task::Snapshot(export, roster, last, need)) => {
                 let save = || self.save(export, &roster, last);
@@ -143,21 +137,22 @@ impl Saver {
         roster: &Roster,
         last: EntryId,
     ) -> io::Result<Snapshot> {
-        let mut writer = Writer::new(SAVED);
-        let checksum = export(last, roster, &mut writer.stream(&mut self.storage))?;
-        let size = writer.size();
-        writer.finish(&mut self.storage, CHECKED)?;
+        let name = unchanged(self.read_back_bytes_max, || {
+            let mut writer = Writer::new(SAVED);
+            let checksum = export(last, roster, &mut writer.stream(&mut self.storage))?;
+            let size = writer.size();
+            writer.finish(&mut self.storage, CHECKED)?;
 
-        check_blocks(&self.storage, CHECKED)?;
-        if size <= self.read_back_bytes_max {
-            self.read_back(&self.storage, CHECKED)?;
-        }
-
-        let name = Snapshot {
-            last,
-            size,
-            checksum,
-        };
+            check_blocks(&self.storage, CHECKED)?;
+            if size <= self.read_back_bytes_max {
+                self.read_back(&self.storage, CHECKED)?;
+            }
+            Ok(Snapshot {
+                last,
+                size,
+                checksum,
+            })
+        })?;
         file::publish(&mut self.storage, CHECKED, &file_of(&name))?;
         Ok(name)
     }
@@ -189,14 +184,24 @@ impl Saver {
             export(EntryId::ZERO, &roster, &mut writer.stream(&mut storage))?;
             writer.finish(&mut storage, &unchecked)?;
             check_blocks(&storage, &unchecked)?;
-            self.read_back(&storage, &unchecked)?;
-            Ok(file::publish(&mut storage, &unchecked, file)?)
+            self.read_back(&storage, &unchecked)
         };
-        let written = write();
+        // A backup is read back whatever its size is.
+        let written = unchanged(u64::MAX, write)
+            .and_then(|()| Ok(file::publish(&mut storage, &unchecked, file)?));
         // A failure may have left either temporary file behind.
         let _ = storage.remove(&temporary);
         let _ = storage.remove(&unchecked);
         written
+    }
+}
+
+/// Calls `write`, which writes a state and reads it back. Fails if that state would come back
+/// changed.
+fn unchanged<T>(bytes_max: u64, write: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    match lossy::watch(bytes_max, write) {
+        (Ok(_), Some(change)) => Err(io::Error::other(Unreadable(invalid_data(change)))),
+        (result, _) => result,
     }
 }
 

@@ -21,7 +21,6 @@ use super::local::LocalReads;
 use super::pace::Pace;
 use crate::server::Stop;
 use crate::server::apply::applier::{App, Applier, Batch, Item, Output, Progress};
-use crate::server::apply::ignored::Ignored;
 use crate::server::jobs::Work;
 use crate::server::prelude::*;
 
@@ -54,8 +53,6 @@ pub(super) struct Applying {
     unapplied: VecDeque<(LogIndex, Instant)>,
     /// The local reads and watches that wait for a log position, or for the node to be ready.
     pub(super) local: LocalReads,
-    /// A copy of [`App::ignored`] from the end of the last job.
-    pub(super) ignored: Vec<Ignored>,
     /// Whether the queued batch restores a snapshot.
     is_restore_queued: bool,
     /// Whether the running job restores a snapshot.
@@ -66,7 +63,6 @@ impl Applying {
     pub(super) fn new(app: Box<dyn App>, applied: LogIndex) -> Self {
         let progress = Arc::default();
         Applying {
-            ignored: app.ignored().to_vec(),
             applier: Some(Box::new(Applier {
                 app,
                 batch: Batch::default(),
@@ -195,9 +191,6 @@ impl Applying {
     /// Takes the applier back from its job, and returns the states that it has frozen.
     pub(super) fn handle_done(&mut self, now: Instant, mut applier: Box<Applier>) -> Vec<Output> {
         let outputs = mem::take(&mut applier.outputs);
-        if applier.app.ignored().len() > self.ignored.len() {
-            self.ignored = applier.app.ignored().to_vec();
-        }
         self.applier = Some(applier);
         self.advance(now, self.running_until);
         self.is_restore_running = false;

@@ -28,8 +28,6 @@ pub(super) struct Vitals {
     next_transfer: Instant,
     /// The alarms that the last review has raised.
     pub(super) alarms: Vec<Alarm>,
-    /// How many of the ignored fields have been logged.
-    ignored_logged: usize,
     /// Whether the directory was deleted while the node ran.
     pub(super) is_directory_deleted: bool,
 }
@@ -59,12 +57,6 @@ impl Replica {
     /// can still be taken, but is not ready.
     pub(crate) const fn set_directory_deleted(&mut self, is_deleted: bool) {
         self.vitals.is_directory_deleted = is_deleted;
-    }
-
-    /// The fields that the program has ignored since this start.
-    #[cfg(feature = "testing")]
-    pub(crate) fn ignored(&self) -> &[crate::server::apply::ignored::Ignored] {
-        &self.applying.ignored
     }
 
     /// Tracks the progress of the commit index, and recomputes the alarms.
@@ -134,16 +126,7 @@ impl Replica {
         if verification.is_some_and(|latest| !latest.differing.is_empty()) {
             alarms.push(Alarm::StatesDiffer);
         }
-
-        let ignored = &self.applying.ignored;
-        for field in ignored.iter().skip(vitals.ignored_logged) {
-            log!(warn, env, "{field}");
-        }
-        vitals.ignored_logged = ignored.len();
-        if !ignored.is_empty() {
-            alarms.push(Alarm::FieldIgnored);
-        }
-        alarms.extend(self.store.alarms.iter());
+        alarms.extend(self.store.alarms.failure);
 
         // Log each alarm only when it is raised.
         for alarm in alarms.iter().filter(|alarm| !vitals.alarms.contains(alarm)) {

@@ -24,7 +24,7 @@ use raft_core::{GroupId, LogIndex};
 use super::applying::Applying;
 use super::deadlines::Deadlines;
 use super::divergence::Divergence;
-use super::env::{Env, log};
+use super::env::Env;
 use super::incoming::Incoming;
 use super::membership::Membership;
 use super::origin::{self, Origin};
@@ -260,7 +260,6 @@ impl Replica {
             storage: storage.detach(),
             roster: Roster::default(),
             snapshot: None,
-            rescue: None,
         };
         let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
         let is_new = replayed.is_new_cluster(&parts.mode, storage)?;
@@ -422,9 +421,6 @@ impl Replica {
         };
 
         replica.store.defers_cuts = replayed.engine.lists_uncommitted;
-        if let Some(text) = state.rescue {
-            log!(warn, replica.env, "{text}");
-        }
 
         // Write a new cluster's first record now, by running its jobs on this thread. On a host,
         // only the shared journal's task can write it.

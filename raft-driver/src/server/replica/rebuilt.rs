@@ -28,7 +28,6 @@ use crate::server::report::error::{invalid_data, prefixed};
 use crate::server::storage::Storage;
 use crate::server::storage::backup::Unapplied;
 use crate::server::storage::index::Index;
-use crate::server::storage::kept;
 use crate::server::{Machine, Reason};
 
 /// Explains why the snapshot `file` cannot be restored.
@@ -138,8 +137,6 @@ pub(super) struct StateRebuilder {
     pub(super) roster: Roster,
     /// The snapshot file that the state is based on, if there is one.
     pub(super) snapshot: Option<StoredSnapshot>,
-    /// If the program has ignored data: a message for the log that says where that data still is.
-    pub(super) rescue: Option<String>,
 }
 
 impl StateRebuilder {
@@ -150,9 +147,6 @@ impl StateRebuilder {
             let file = self.storage.real_name(&file_of(&name));
             self.restore(name.last, name.checksum, self.app.applied_index())
                 .map_err(|error| unusable_snapshot(&file, error))?;
-            if !self.app.ignored().is_empty() {
-                self.rescue = Some(kept::keep(&mut self.storage, &file_of(&name)));
-            }
         }
         Ok(last)
     }
@@ -261,12 +255,7 @@ impl StateRebuilder {
             // If this fails, the file is removed with the next snapshot.
             let _ = self.storage.remove(&file_of(&copy));
         }
-        let first = first?;
-        if !self.app.ignored().is_empty() {
-            let text = format!("keep the backup {path:?}, because this restore has dropped data");
-            self.rescue = Some(text);
-        }
-        Ok((copy, first))
+        Ok((copy, first?))
     }
 
     /// Applies the unapplied commands of a salvaged backup, and saves the result as a new snapshot.

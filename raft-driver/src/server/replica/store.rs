@@ -355,7 +355,7 @@ impl Store {
     /// Handles a finished save job. Of its tasks, only a snapshot has a result here.
     pub(super) fn handle_saved(&mut self, env: &mut Env, mut saver: Box<Saver>) {
         let saved = saver.saved.take();
-        self.alarms.note(env, saved.as_ref(), saver.nil_some.take());
+        self.alarms.note(saved.as_ref());
         self.saver = Some(saver);
         match (saved, &self.saving) {
             (Some(Ok(name)), &Saving::Writing(content)) => {

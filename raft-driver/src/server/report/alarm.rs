@@ -29,39 +29,23 @@ pub enum Alarm {
     /// Peers cannot connect, now or after a restart, because of this node's address or
     /// certificates.
     Network(NetworkAlarm),
-    /// The program has ignored a field of a command, a snapshot or a backup, whose value was not
-    /// nil, false, zero or empty. The log names the field. The node goes on, and the alarm ends at
-    /// the next start that ignores nothing.
-    ///
-    /// Types with serde's `tag`, `untagged` or `flatten` ignore fields without this alarm.
-    ///
-    /// An enum also raises it when it reads an unknown variant as its `#[serde(other)]`, except
-    /// under `untagged`, `flatten`, or `tag` without `content`.
-    FieldIgnored,
     /// The last snapshot could not be written, so the log grows. It ends with the next snapshot.
     SnapshotNotSaved,
-    /// The program cannot read the last snapshot that it has written, so that snapshot was
-    /// discarded, and the log grows. It ends with the next snapshot that can be read.
+    /// The program cannot read the last snapshot that it has written, or would read a value of it
+    /// back changed, such as `Some(None)`. That snapshot was discarded, so the log grows. It ends
+    /// with the next snapshot that is read back as it was.
     SnapshotUnreadable,
-    /// The state has a `Some` that is encoded as nil, such as `Some(Value::Null)`. A member that
-    /// loads the snapshot has `None` there. It ends with the next snapshot without such a value.
-    ///
-    /// A type that reads the `Some` back raises it only in a state that is larger than
-    /// [`read_back_bytes_max`](crate::server::Settings::read_back_bytes_max).
-    SnapshotLossy,
 }
 
 impl Alarm {
     /// The labels of the metric `raft_alarm`.
-    pub(crate) const NAMES: [&str; 8] = [
+    pub(crate) const NAMES: [&str; 6] = [
         "apply_stalled",
         "state_too_large",
         "states_differ",
         "window_too_small",
-        "field_ignored",
         "snapshot_not_saved",
         "snapshot_unreadable",
-        "snapshot_lossy",
     ];
 
     /// This alarm's label in the metric.
@@ -72,10 +56,8 @@ impl Alarm {
             Alarm::StatesDiffer => Self::NAMES[2],
             Alarm::WindowTooSmall(_) => Self::NAMES[3],
             Alarm::Network(alarm) => alarm.name(),
-            Alarm::FieldIgnored => Self::NAMES[4],
-            Alarm::SnapshotNotSaved => Self::NAMES[5],
-            Alarm::SnapshotUnreadable => Self::NAMES[6],
-            Alarm::SnapshotLossy => Self::NAMES[7],
+            Alarm::SnapshotNotSaved => Self::NAMES[4],
+            Alarm::SnapshotUnreadable => Self::NAMES[5],
         }
     }
 
@@ -96,10 +78,7 @@ impl Alarm {
             | Alarm::StatesDiffer
             | Alarm::WindowTooSmall(_)
             | Alarm::Network(_) => true,
-            Alarm::FieldIgnored
-            | Alarm::SnapshotNotSaved
-            | Alarm::SnapshotUnreadable
-            | Alarm::SnapshotLossy => false,
+            Alarm::SnapshotNotSaved | Alarm::SnapshotUnreadable => false,
         }
     }
 }
@@ -126,10 +105,6 @@ impl fmt::Display for Alarm {
                  the `window_bytes` and `command_bytes_max` that it had"
             ),
             Alarm::Network(alarm) => alarm.fmt(f),
-            Alarm::FieldIgnored => f.write_str(
-                "this program ignores a field or a variant in a command, a snapshot or a backup; \
-                 the node's log names it, and says what to do",
-            ),
             Alarm::SnapshotNotSaved => f.write_str(
                 "the last snapshot could not be written, so the log grows; remove the cause that \
                  the node's log names, such as a full disk, and call `snapshot`",
@@ -138,10 +113,6 @@ impl fmt::Display for Alarm {
                 "the program cannot read back a value that it writes into its snapshots, so the \
                  log grows; the node's log has the error, so remove that value or change its \
                  type, and call `snapshot`",
-            ),
-            Alarm::SnapshotLossy => f.write_str(
-                "the state has a `Some` that is encoded as nil, which is `None` at a member that \
-                 loads the snapshot; the node's log names the field, so give it another type",
             ),
         }
     }

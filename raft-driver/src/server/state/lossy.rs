@@ -1,63 +1,115 @@
-//! Tells whether a state loses a `Some` in its snapshot, for `Alarm::SnapshotLossy`.
+//! Tells whether a state would come back changed from its snapshot.
 //!
-//! The encoder counts each `Some` that it writes as nil. Most types read that as `None`, but one
-//! with `deserialize_with` may not, and only its own code can tell. So such a state is read back,
-//! and its values are counted again. A state without them costs nothing here.
+//! The node reads a new snapshot back, so the [`Shape`] of the state that it has written is compared
+//! with that of the state that it reads. It does not read back a `Streamed` snapshot, whose code
+//! may write its parts with `Frozen::write`. So a value that is [fragile](Shape::is_fragile) is
+//! also read back in memory, as soon as it is written.
 //!
-//! `Frozen::write` has no way to return the finding, so it is left with the thread, for [`watch`].
+//! The application's own code calls `Frozen`, which has no way to return a shape. So the shapes are
+//! left with the thread, during [`watch`].
 
-use std::cell::{Cell, RefCell};
+use std::any::TypeId;
+use std::cell::RefCell;
 use std::io::{self, ErrorKind, Write};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use super::SnapshotReader;
-use crate::server::format::codec::{self, NilSomes};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::server::format::codec::{self, Shape};
 use crate::server::prelude::*;
 
 std::thread_local! {
-    /// The largest state that may be read back. It is zero outside of `watch`.
-    static BYTES_MAX: Cell<u64> = const { Cell::new(0) };
-    static LOST: RefCell<Option<String>> = const { RefCell::new(None) };
+    static WATCH: RefCell<Option<Watch>> = const { RefCell::new(None) };
 }
 
-/// Calls `run`, and returns where a state that it has written loses a `Some`, such as "the field
-/// `latest` of `State`". A state of more than `bytes_max` is taken to lose each `Some` of nil.
-pub(crate) fn watch(bytes_max: u64, run: impl FnOnce()) -> Option<String> {
-    LOST.take();
-    BYTES_MAX.set(bytes_max);
-    run();
-    BYTES_MAX.set(0);
-    LOST.take()
+struct Watch {
+    /// The largest value that may be read back in memory.
+    bytes_max: u64,
+    written: Written,
+    /// The first change that was found.
+    change: Option<String>,
 }
 
-/// Writes the state once more, and drops it.
-type Rewrite = Box<dyn FnOnce(&mut dyn Write) -> io::Result<NilSomes>>;
-/// Reads a state, and counts its values.
-type Recount = fn(SnapshotReader) -> io::Result<NilSomes>;
+enum Written {
+    Nothing,
+    One(TypeId, Shape),
+    /// It is not known which of these values a read returns.
+    Several,
+}
 
-/// Notes which of the values in `written` a state loses. It is not generic, so it is compiled once.
-#[cold]
-pub(super) fn check(written: &NilSomes, rewrite: Rewrite, recount: Recount) {
-    let read_back = || {
-        let mut buffer = Buffer(Vec::new());
-        rewrite(&mut buffer)?;
-        recount(SnapshotReader::from_bytes(0, buffer.0))
+/// Calls `run`, which writes a state and may read it back. Also returns how that state would come
+/// back changed, if it would. A fragile value of more than `bytes_max` is taken to change.
+pub(crate) fn watch<T>(bytes_max: u64, run: impl FnOnce() -> T) -> (T, Option<String>) {
+    WATCH.set(Some(Watch {
+        bytes_max,
+        written: Written::Nothing,
+        change: None,
+    }));
+    let result = catch_unwind(AssertUnwindSafe(run));
+    let change = WATCH.take().and_then(|watch| watch.change);
+    (result.unwrap_or_else(|panic| resume_unwind(panic)), change)
+}
+
+pub(super) fn note_written<T: Serialize + DeserializeOwned + 'static>(value: T) {
+    let Some(mut watch) = WATCH.take() else {
+        return;
     };
-    // A state that cannot be read back keeps nothing. Its failure must not end a `verify`.
-    let (kept, _) = codec::watch(|| catch_unwind(AssertUnwindSafe(read_back)));
-    let kept = kept.ok().and_then(Result::ok).unwrap_or_default();
-    LOST.set(LOST.take().or_else(|| written.first_missing_in(&kept)));
+    let shape = Shape::of(&value);
+    if shape.is_fragile() && watch.change.is_none() {
+        watch.change = match read_back(value, watch.bytes_max) {
+            Ok(read) => shape.change_to(&read),
+            Err(error) => Some(error.to_string()),
+        };
+    }
+    watch.written = match watch.written {
+        Written::Nothing => Written::One(TypeId::of::<T>(), shape),
+        Written::One(..) | Written::Several => Written::Several,
+    };
+    WATCH.set(Some(watch));
 }
 
-/// A writer that refuses more than [`BYTES_MAX`].
-struct Buffer(Vec<u8>);
+pub(super) fn note_read<T: Serialize + 'static>(value: &T) {
+    let Some(mut watch) = WATCH.take() else {
+        return;
+    };
+    if let Written::One(written_type, shape) = &watch.written
+        && *written_type == TypeId::of::<T>()
+        && watch.change.is_none()
+    {
+        watch.change = shape.change_to(&Shape::of(value));
+    }
+    WATCH.set(Some(watch));
+}
+
+/// The shape that a value has after it was written to memory and read again.
+#[cold]
+fn read_back<T: Serialize + DeserializeOwned>(value: T, bytes_max: u64) -> io::Result<Shape> {
+    let bytes = Vec::new();
+    let mut buffer = Buffer { bytes, bytes_max };
+    codec::write(&value, &mut buffer)?;
+    drop(value);
+    // The snapshot's own reader, so that the type's code is not compiled for another.
+    let mut reader = super::SnapshotReader::from_bytes(0, buffer.bytes);
+    reader.is_own = true;
+    Ok(Shape::of(&reader.value::<T>()?))
+}
+
+/// A writer that refuses more than `bytes_max`.
+struct Buffer {
+    bytes: Vec<u8>,
+    bytes_max: u64,
+}
 
 impl Write for Buffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if (self.0.len() + bytes.len()) as u64 > BYTES_MAX.get() {
-            return Err(ErrorKind::FileTooLarge.into());
+        if (self.bytes.len() + bytes.len()) as u64 > self.bytes_max {
+            let why = "it has a value such as `Some(None)`, which most types read back changed, \
+                       and is too large to be checked; change that type, or raise \
+                       `read_back_bytes_max`";
+            return Err(io::Error::new(ErrorKind::FileTooLarge, why));
         }
-        self.0.write(bytes)
+        self.bytes.write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -121,13 +121,9 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
             if let Some(stop @ (Stop::State(_) | Stop::Panicked(_))) = &node.stop {
                 return Some(format!("node {id} has stopped: {stop}"));
             }
-            let ignored = node.replica()?.ignored().first().map(ToString::to_string);
-            let alarm = self.handles[&id]
-                .status()
-                .alarms
-                .first()
-                .map(ToString::to_string);
-            Some(format!("node {id} has an alarm: {}", ignored.or(alarm)?))
+            node.replica()?;
+            let alarms = self.handles[&id].status().alarms;
+            Some(format!("node {id} has an alarm: {}", alarms.first()?))
         })
     }
 

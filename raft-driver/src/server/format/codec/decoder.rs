@@ -3,14 +3,14 @@
 //! [`Watched`] wraps each object that passes between the format and the type, and changes no value.
 //! A struct tells the format which fields it has, and skips any other with
 //! `deserialize_ignored_any`. Such a field is reported unless its value is empty. Tagged, untagged
-//! and flattened types decode from a buffer of serde's own, so their fields cannot be seen.
+//! and flattened types decode from a buffer of serde's own, so their fields cannot be seen here.
 //!
 //! Every command passes through here twice, so the wrappers are small and always inlined.
 //!
 //! The crate `serde_ignored` does not fit here: it does not show the ignored value, allocates for
 //! each key, and puts the keys of maps, which are the application's data, into its reports.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell};
 use std::fmt;
 
 use serde::de::{
@@ -20,15 +20,25 @@ use serde::de::{
 
 use super::skipped::Skipped;
 use super::variant::{Named, Variants};
-use super::{Field, NEW_COMMAND_DEPTH_MAX, add_field};
+use super::{Field, NEW_COMMAND_DEPTH_MAX, SOCKET_ADDRESS};
 use crate::server::prelude::*;
 
 type Names = &'static [&'static str];
 
+pub(super) const TOO_MANY_ITEMS: &str = "there are more items than the type reads";
+
 /// What was found while one value was decoded.
 #[derive(Default)]
 pub(super) struct Findings {
-    pub(super) ignored: RefCell<Vec<Field>>,
+    /// The first variant, or field with a value, that the type does not have.
+    pub(super) ignored: OnceCell<Box<Field>>,
+    /// Whether an `Option` was read as `None`, which a `Some` of nil would have given too.
+    pub(super) has_none: Cell<bool>,
+    /// Whether another value could have had the same bytes in any other way. That is so if they
+    /// lack a field or have an unknown one, or if a part of the type takes whatever it finds.
+    pub(super) is_ambiguous: Cell<bool>,
+    /// The struct and the name of the field that was begun last, for errors.
+    pub(super) last_field: Cell<Option<(&'static str, &'static str)>>,
     /// Whether a part that is nested more deeply than [`NEW_COMMAND_DEPTH_MAX`] is an error.
     limits_depth: bool,
     /// Whether a byte string has reached a type that had not asked for bytes or text.
@@ -45,6 +55,12 @@ impl Findings {
             limits_depth: true,
             ..Findings::default()
         }
+    }
+
+    #[cold]
+    pub(super) fn note_ignored(&self, field: Field) {
+        self.ignored.get_or_init(|| Box::new(field));
+        self.is_ambiguous.set(true);
     }
 }
 
@@ -108,7 +124,11 @@ impl<'a> Scope<'a> {
             ..
         }) = self.owner
         {
-            let unknown = (!fields.contains(&text)).then(|| Box::new(Field::new(name, text)));
+            let known = fields.iter().find(|field| **field == text);
+            if let Some(field) = known {
+                self.findings.last_field.set(Some((name, field)));
+            }
+            let unknown = known.is_none().then(|| Box::new(Field::new(name, text)));
             self.findings.unknown.set(unknown);
         }
     }
@@ -119,13 +139,14 @@ impl<'a> Scope<'a> {
         Variants {
             owner: self.owner.map_or("", |owner| owner.name),
             names: self.owner.map_or(&[], |owner| owner.variants),
-            ignored: &self.findings.ignored,
+            findings: self.findings,
         }
     }
 }
 
-/// A deserializer, a visitor, a seed, or the access to a sequence, a map or an enum.
-struct Watched<'a, T> {
+/// A deserializer, a visitor, a seed, or the access to a sequence, a map or an enum. `IS_TUPLE`
+/// marks the visitor of a tuple or an array.
+struct Watched<'a, T, const IS_TUPLE: bool = false> {
     inner: T,
     scope: Scope<'a>,
 }
@@ -165,15 +186,36 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     }
 
     deserialize_watched! {
-        deserialize_any()
         deserialize_identifier()
         deserialize_option()
         deserialize_seq()
-        deserialize_map()
-        deserialize_tuple(len: usize)
         deserialize_unit_struct(name: &'static str)
         deserialize_newtype_struct(name: &'static str)
         deserialize_tuple_struct(name: &'static str, len: usize)
+    }
+
+    #[inline(always)]
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.scope.findings.is_ambiguous.set(true);
+        self.inner.deserialize_any(self.scope.wrap(visitor))
+    }
+
+    /// A struct with a flattened field asks for a map too.
+    #[inline(always)]
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.scope.findings.is_ambiguous.set(true);
+        self.inner.deserialize_map(self.scope.wrap(visitor))
+    }
+
+    #[inline(always)]
+    fn deserialize_tuple<V: Visitor<'de>>(
+        self,
+        len: usize,
+        inner: V,
+    ) -> Result<V::Value, D::Error> {
+        let scope = self.scope;
+        let visitor = Watched::<_, true> { inner, scope };
+        self.inner.deserialize_tuple(len, visitor)
     }
 
     #[inline(always)]
@@ -199,6 +241,9 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         variants: Names,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
+        if name == SOCKET_ADDRESS {
+            self.scope.findings.is_ambiguous.set(true);
+        }
         let owner = Owner {
             name,
             fields: None,
@@ -214,8 +259,9 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         let Some(field) = findings.unknown.take() else {
             return self.inner.deserialize_ignored_any(visitor);
         };
+        findings.is_ambiguous.set(true);
         if Skipped::field_of(field.owner, self.inner)? != Skipped::Empty {
-            add_field(&mut findings.ignored.borrow_mut(), *field);
+            findings.note_ignored(*field);
         }
         visitor.visit_unit()
     }
@@ -235,7 +281,7 @@ macro_rules! visit_leaves {
     )*};
 }
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
+impl<'de, V: Visitor<'de>, const IS_TUPLE: bool> Visitor<'de> for Watched<'_, V, IS_TUPLE> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -243,7 +289,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
     }
 
     visit_leaves! {
-        visit_none() visit_unit() visit_bool(value: bool) visit_char(value: char)
+        visit_unit() visit_bool(value: bool) visit_char(value: char)
         visit_i8(value: i8) visit_i16(value: i16) visit_i32(value: i32) visit_i64(value: i64)
         visit_u8(value: u8) visit_u16(value: u16) visit_u32(value: u32) visit_u64(value: u64)
         visit_i128(value: i128) visit_u128(value: u128) visit_f32(value: f32) visit_f64(value: f64)
@@ -274,6 +320,12 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
     }
 
     #[inline(always)]
+    fn visit_none<E: Error>(self) -> Result<V::Value, E> {
+        self.scope.findings.has_none.set(true);
+        self.inner.visit_none()
+    }
+
+    #[inline(always)]
     fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<V::Value, D::Error> {
         self.inner.visit_some(self.scope.wrap(from))
     }
@@ -284,12 +336,24 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
     }
 
     #[inline(always)]
-    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_seq(self.scope.wrap(items))
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<V::Value, A::Error> {
+        if !IS_TUPLE {
+            return self.inner.visit_seq(self.scope.wrap(items));
+        }
+        let value = self.inner.visit_seq(self.scope.wrap(&mut items));
+        // rmp-serde checks this for a sequence, but not for a byte string that stands for one.
+        if value.is_ok() && matches!(items.size_hint(), Some(1..)) {
+            return Err(A::Error::custom(TOO_MANY_ITEMS));
+        }
+        value
     }
 
     #[inline(always)]
     fn visit_map<A: MapAccess<'de>>(self, entries: A) -> Result<V::Value, A::Error> {
+        let fields = self.scope.owner.and_then(|owner| owner.fields);
+        if entries.size_hint() != fields.map(<[_]>::len) {
+            self.scope.findings.is_ambiguous.set(true);
+        }
         self.inner.visit_map(self.scope.wrap(entries))
     }
 

@@ -9,7 +9,7 @@ use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Vis
 
 /// A value that was read without its type.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Skipped {
+pub(super) enum Skipped {
     /// It is nil, false, zero or empty.
     Empty,
     /// It is the name of one of the two fields of a `Duration`.

@@ -1,4 +1,5 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::de::{EnumAccess, IgnoredAny, VariantAccess as _, Visitor};
@@ -13,20 +14,18 @@ fn encoded(value: &impl Serialize) -> Vec<u8> {
     bytes
 }
 
-/// The fields of `value` that `T` ignores. A command and a snapshot must give the same.
-fn ignored<T: DeserializeOwned>(value: &impl Serialize) -> Vec<String> {
-    let bytes = encoded(value);
-    let (_, fields) = decode::<T>(&bytes).unwrap();
-    let (_, in_snapshot) = watch(|| read::<T>(&bytes[..]).unwrap());
-    assert_eq!(fields, in_snapshot);
-    fields.iter().map(ToString::to_string).collect()
+fn ignored_in<T>(decoded: io::Result<T>) -> Option<String> {
+    let error = decoded.err()?;
+    let Ignored(field) = Ignored::cause_of(&error).unwrap_or_else(|| panic!("{error}"));
+    Some(field.to_string())
 }
 
-fn nil_some(value: &impl Serialize) -> Option<String> {
-    let mut bytes = Vec::new();
-    let written = write(value, &mut bytes).unwrap();
-    assert_eq!(bytes, encoded(value));
-    written.first_missing_in(&NilSomes::default())
+/// The first field of `value` that `T` ignores. A command and a snapshot must give the same.
+fn ignored<T: DeserializeOwned>(value: &impl Serialize) -> Option<String> {
+    let bytes = encoded(value);
+    let field = ignored_in(decode::<T>(&bytes));
+    assert_eq!(field, ignored_in(read::<T>(&bytes[..])));
+    field
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -42,7 +41,7 @@ struct New<T> {
 }
 
 fn is_reported(added: impl Serialize) -> bool {
-    !ignored::<Old>(&New { added, kept: 1 }).is_empty()
+    ignored::<Old>(&New { added, kept: 1 }).is_some()
 }
 
 #[test]
@@ -105,12 +104,12 @@ fn an_ignored_field_is_found_in_every_kind_of_container() {
         ignored::<Variants<Old>>(&Variants::Tuple(1, new)),
         ignored::<Variants<Old>>(&Variants::Struct { inner: new }),
     ] {
-        assert_eq!(found, ["the field `added` of `Old`"]);
+        assert_eq!(found.unwrap(), "the field `added` of `Old`");
     }
 
     let variant = json!({"Struct": {"inner": 1, "a\nb": 2}});
     let found = ignored::<Variants<u8>>(&variant);
-    assert_eq!(found, ["the field `a\\nb` of `Variants`"]);
+    assert_eq!(found.unwrap(), "a field of `Variants`");
 }
 
 #[test]
@@ -121,11 +120,11 @@ fn aliases_keys_of_maps_and_fields_that_are_dropped_on_purpose_are_not_reported(
         _added: IgnoredAny,
     }
 
-    assert!(ignored::<Old>(&json!({"earlier": 1})).is_empty());
-    assert!(ignored::<BTreeMap<String, IgnoredAny>>(&json!({"a": 1})).is_empty());
-    assert!(ignored::<Dropping>(&json!({"added": {"a": 1}})).is_empty());
+    assert!(ignored::<Old>(&json!({"earlier": 1})).is_none());
+    assert!(ignored::<BTreeMap<String, IgnoredAny>>(&json!({"a": 1})).is_none());
+    assert!(ignored::<Dropping>(&json!({"added": {"a": 1}})).is_none());
     let both = ignored::<Dropping>(&json!({"a": 1, "added": 2}));
-    assert_eq!(both, ["the field `a` of `Dropping`"]);
+    assert_eq!(both.unwrap(), "the field `a` of `Dropping`");
 }
 
 #[test]
@@ -136,39 +135,96 @@ fn the_tag_of_a_struct_is_not_reported() {
         number: u8,
     }
 
-    assert!(ignored::<Tagged>(&Tagged { number: 1 }).is_empty());
-    assert_eq!(
-        ignored::<Tagged>(&json!({"type": "Other", "number": 1})).len(),
-        1
-    );
+    assert!(ignored::<Tagged>(&Tagged { number: 1 }).is_none());
+    assert!(ignored::<Tagged>(&json!({"type": "Other", "number": 1})).is_some());
 }
 
-/// The manual states this limit.
+/// What `T` ignores in a command of another version.
+fn hidden<T: Serialize + DeserializeOwned>(value: &Value, writer: Writer) -> Option<String> {
+    let field = ignored_in(decode_foreign::<T>(&encoded(value), writer))?;
+    Some(field.split(" of ").next().unwrap().into())
+}
+
 #[test]
-fn tagged_untagged_and_flattened_types_hide_ignored_fields() {
-    #[derive(Deserialize)]
+fn a_field_that_a_tagged_untagged_or_flattened_type_ignores_is_found_in_a_foreign_command() {
+    #[derive(Serialize, Deserialize)]
+    struct Kept {
+        kept: u8,
+    }
+
+    #[derive(Serialize, Deserialize)]
     #[serde(tag = "type")]
     enum Tagged {
-        A {},
+        A(Kept),
     }
 
-    #[derive(Deserialize)]
+    #[derive(Serialize, Deserialize)]
     #[serde(untagged)]
     enum Untagged {
-        A {},
+        A { r#type: String, kept: u8 },
     }
 
-    #[derive(Deserialize)]
+    #[derive(Serialize, Deserialize)]
     struct Flattened {
+        r#type: String,
         #[serde(flatten)]
-        _old: Old,
+        inner: Kept,
     }
 
-    let value = json!({"type": "A", "kept": 1, "added": 1});
-    assert!(ignored::<Tagged>(&value).is_empty());
-    assert!(ignored::<Untagged>(&value).is_empty());
-    assert!(ignored::<Flattened>(&value).is_empty());
-    assert_eq!(ignored::<Old>(&value).len(), 2);
+    for (added, expected) in [(0, None), (1, Some("the field `added`".to_owned()))] {
+        let value = json!({"type": "A", "kept": 1, "added": added});
+        for writer in [Writer::Earlier, Writer::Later] {
+            assert_eq!(hidden::<Tagged>(&value, writer), expected);
+            assert_eq!(hidden::<Untagged>(&value, writer), expected);
+            assert_eq!(hidden::<Flattened>(&value, writer), expected);
+            let long = json!({"list": vec![&value; 20]});
+            assert_eq!(
+                hidden::<HashMap<String, Vec<Tagged>>>(&long, writer),
+                expected
+            );
+        }
+    }
+}
+
+#[test]
+fn a_foreign_command_is_accepted_if_a_tagged_type_reads_it_or_drops_a_part_on_purpose() {
+    fn is_five(number: &u8) -> bool {
+        *number == 5
+    }
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        #[serde(alias = "Earlier")]
+        A {
+            #[serde(alias = "earlier")]
+            renamed: u8,
+            #[serde(rename = "retired", default, skip_serializing)]
+            _retired: IgnoredAny,
+            #[serde(default, skip_serializing_if = "is_five")]
+            five: u8,
+            names: HashMap<String, String>,
+            converted: Converted,
+        },
+    }
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(from = "Value")]
+    struct Converted(String);
+
+    impl From<Value> for Converted {
+        fn from(value: Value) -> Self {
+            Converted(value["text"].to_string())
+        }
+    }
+
+    let names = BTreeMap::from_iter((0..20).map(|it| (it.to_string(), "name")));
+    let value = json!({
+        "type": "Earlier", "earlier": 1, "retired": {"a": "b"}, "five": 5, "names": names,
+        "converted": {"text": "a"},
+    });
+    assert_eq!(hidden::<Tagged>(&value, Writer::Earlier), None);
+    assert_eq!(hidden::<Tagged>(&value, Writer::Later), None);
 }
 
 #[derive(PartialEq, Debug, Deserialize)]
@@ -193,10 +249,10 @@ fn a_variant_that_is_read_as_other_is_reported() {
         ignored::<Open>(&json!({"Added": null})),
         ignored::<Variants<Vec<Open>>>(&Variants::Newtype(["Known", "Added"])),
     ] {
-        assert_eq!(found, ["the variant `Added` of `Open`"]);
+        assert_eq!(found.unwrap(), "an unknown variant of `Open`");
     }
     let found = ignored::<Adjacent>(&json!({"type": "Added"}));
-    assert_eq!(found, ["the variant `Added` of `Adjacent`"]);
+    assert_eq!(found.unwrap(), "an unknown variant of `Adjacent`");
     assert!(decode::<Open>(&encoded(&Variants::Newtype(1))).is_err());
 }
 
@@ -210,7 +266,7 @@ fn a_variant_is_read_by_its_name_alias_index_or_bytes_without_a_report() {
         (encoded(&"Other"), Open::Other),
         (encoded(&"Retired"), Open::Other),
     ] {
-        assert_eq!(decode(&bytes).unwrap(), (variant, vec![]));
+        assert_eq!(decode::<Open>(&bytes).unwrap(), variant);
     }
 }
 
@@ -244,22 +300,30 @@ fn an_enum_that_is_decoded_by_hand_reads_its_variant_as_any_type_without_a_repor
         Known,
     }
 
-    assert!(ignored::<ByHand<Identifier>>(&"Known").is_empty());
-    assert!(ignored::<ByHand<Wrapper<String>>>(&"Known").is_empty());
-    assert!(ignored::<ByHand<Open>>(&"Known").is_empty());
+    assert!(ignored::<ByHand<Identifier>>(&"Known").is_none());
+    assert!(ignored::<ByHand<Wrapper<String>>>(&"Known").is_none());
+    assert!(ignored::<ByHand<Open>>(&"Known").is_none());
 }
 
-/// The manual states this limit.
 #[test]
-fn an_internally_tagged_enum_hides_a_variant_that_is_read_as_other() {
-    #[derive(Deserialize)]
+fn a_variant_that_an_internally_tagged_enum_reads_as_other_is_found_in_a_later_command() {
+    #[derive(Serialize, Deserialize)]
     #[serde(tag = "type")]
     enum Tagged {
-        #[serde(other)]
+        #[serde(other, alias = "Retired")]
         Other,
     }
 
-    assert!(ignored::<Tagged>(&json!({"type": "Added", "amount": 1})).is_empty());
+    let found = hidden::<Tagged>(&json!({"type": "Added"}), Writer::Later);
+    assert_eq!(found.unwrap(), "an unknown variant");
+    assert_eq!(
+        hidden::<Tagged>(&json!({"type": "Other"}), Writer::Later),
+        None
+    );
+    assert_eq!(
+        hidden::<Tagged>(&json!({"type": "Retired"}), Writer::Earlier),
+        None
+    );
 }
 
 /// The manual states this limit.
@@ -298,62 +362,199 @@ fn an_empty_new_field_is_compatible_only_where_fields_have_names() {
 }
 
 #[test]
-fn the_report_of_one_value_is_bounded() {
-    let mut fields = BTreeMap::from_iter((0..100).map(|number| (format!("{number:<500}"), 1)));
-    fields.insert("kept".into(), 1);
-    let found = ignored::<Old>(&fields);
-    assert_eq!(found.len(), FIELDS_MAX);
-    assert!(found.iter().all(|text| text.len() < 200));
+fn bytes_that_are_longer_than_an_array_are_not_cut_off() {
+    let bytes = encoded(&ExactBytes(vec![1, 2, 3]));
+    assert_eq!(decode::<[u8; 3]>(&bytes).unwrap(), [1, 2, 3]);
+    assert!(decode::<[u8; 2]>(&bytes).is_err() && read::<[u8; 2]>(&bytes[..]).is_err());
 }
 
 #[test]
-fn a_some_of_nil_is_found_in_every_kind_of_container() {
-    let nil = Some(Value::Null);
-    let added = |place: Option<String>| assert_eq!(place.unwrap(), "the field `added` of `New`");
-    let within = |added| New { added, kept: 1 };
-    added(nil_some(&within(&nil)));
-    added(nil_some(&New {
-        added: Some(()),
-        kept: 1,
-    }));
-    added(nil_some(&New {
-        added: vec![Some(None::<u8>)],
-        kept: 1,
-    }));
-    added(nil_some(&New {
-        added: Some(Wrapper(())),
-        kept: 1,
-    }));
-    added(nil_some(&Variants::Newtype(within(&nil))));
-    let variant = nil_some(&Variants::Struct { inner: &nil });
-    assert_eq!(variant.unwrap(), "the field `inner` of `Variants`");
-
-    for place in [
-        nil_some(&nil),
-        nil_some(&(1, &nil)),
-        nil_some(&Pair(1, &nil)),
-        nil_some(&Variants::Tuple(1, &nil)),
-        nil_some(&BTreeMap::from([(1, &nil)])),
-        nil_some(&BTreeMap::from([(Some(()), 1)])),
-    ] {
-        assert_eq!(place.unwrap(), "a value without a field name");
+fn bytes_that_a_flattened_option_would_drop_are_found_in_a_foreign_command() {
+    #[derive(Serialize, Deserialize)]
+    struct Upload {
+        bytes: Vec<u8>,
     }
+
+    #[derive(Serialize, Deserialize)]
+    struct Flattened {
+        #[serde(flatten)]
+        upload: Option<Upload>,
+    }
+
+    let mut stored = Vec::new();
+    encode_command(&Upload { bytes: vec![1, 2] }, usize::MAX, &mut stored).unwrap();
+    assert!(ignored_in(decode_foreign::<Flattened>(&stored, Writer::Earlier)).is_some());
 }
 
 #[test]
-fn a_nil_that_is_read_back_as_it_was_is_not_reported() {
-    #[derive(Serialize)]
+fn an_error_quotes_no_stored_value() {
+    #[derive(Deserialize)]
+    #[serde(try_from = "String")]
+    struct Checked;
+
+    impl TryFrom<String> for Checked {
+        type Error = String;
+
+        fn try_from(text: String) -> Result<Self, String> {
+            Err(format!("invalid value: {text}, expected `{text}`"))
+        }
+    }
+
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Strict {}
+
+    #[track_caller]
+    fn assert_hides<T: DeserializeOwned>(value: Value, expected: &str) {
+        let bytes = encoded(&value);
+        for error in [decode::<T>(&bytes).err(), read::<T>(&bytes[..]).err()] {
+            let text = error.unwrap().to_string();
+            assert!(!text.contains("77") && text.contains(expected), "{text}");
+        }
+    }
+
+    let near = "invalid type, at or after the field `kept` of `Old`";
+    assert_hides::<Old>(json!({"kept": "77\", expected 77"}), near);
+    let sequence = "invalid type: string, expected a sequence";
+    assert_hides::<Vec<u8>>(json!("77\", expected 77"), sequence);
+    assert_hides::<u8>(json!(7777), "invalid value: integer, expected u8");
+    assert_hides::<String>(json!(0.77), "floating point, expected a string");
+    assert_hides::<Variants<u8>>(json!("A77"), "unknown variant, expected one of");
+    assert_hides::<Open>(json!("A77"), "an unknown variant of `Open`");
+    assert_hides::<Checked>(json!("77"), "has refused a value");
+    assert_hides::<Strict>(json!({"77@example.org": 1}), "unknown field");
+    assert_hides::<Strict>(json!({"added": 77}), "unknown field `added`");
+    assert_hides::<Old>(json!({"kept": 1, "77@example.org": 1}), "a field of `Old`");
+    assert_hides::<Old>(json!({"earliest": 77}), "missing field `kept`");
+}
+
+/// Why a value is refused as a command. An answer and a snapshot must give the same.
+fn change<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> Option<String> {
+    let text = |error: io::Error| error.to_string();
+    let refusal = encode_command(&value, usize::MAX, &mut Vec::new())
+        .err()
+        .map(text);
+    assert_eq!(encode_answer(&value).err().map(text), refusal);
+    if let Ok(read) = read::<T>(&encoded(&value)[..]) {
+        assert_eq!(Shape::of(&value).change_to(&Shape::of(&read)), refusal);
+    }
+    refusal
+}
+
+#[track_caller]
+fn assert_changes<T: Serialize + DeserializeOwned + Send + 'static>(value: T, start: &str) {
+    let text = change(value).expect("a refusal");
+    assert!(text.starts_with(start), "{text}");
+}
+
+#[test]
+fn a_some_of_nil_is_refused_in_every_kind_of_container() {
+    fn assert_found<T: Serialize + DeserializeOwned + Send + 'static>(inner: T) {
+        let outer = Variants::Struct { inner };
+        assert_changes(
+            outer,
+            "the field `inner` of `Variants` would be read back changed",
+        );
+    }
+
+    let nil = || Some(Value::Null);
+    assert_found(nil());
+    assert_found(Some(()));
+    assert_found(vec![Some(Some(1)), Some(None)]);
+    assert_found(Some(Wrapper(())));
+    assert_found(Pair(1, nil()));
+    assert_found(Variants::Tuple(1, nil()));
+    assert_found(BTreeMap::from([(1, nil())]));
+    assert_found(BTreeSet::from([Some(())]));
+    assert_changes((1, Variants::Newtype(nil())), "a value would be");
+}
+
+#[test]
+fn an_untagged_variant_that_is_read_as_another_is_refused() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        Small(u8),
+        Large(u64),
+        Get { key: u8 },
+        Set { key: u8, value: u8 },
+    }
+
+    assert_eq!(
+        change([Untagged::Large(256), Untagged::Get { key: 1 }]),
+        None
+    );
+    assert_changes(Untagged::Large(1), "a value");
+    assert_changes(Untagged::Set { key: 1, value: 0 }, "the field `value`");
+}
+
+#[test]
+fn a_field_that_is_left_out_and_read_as_another_default_is_refused() {
+    const fn yes() -> Option<bool> {
+        Some(true)
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct Skipping {
+        #[serde(default = "yes", skip_serializing_if = "Option::is_none")]
+        flag: Option<bool>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct Flattened {
+        #[serde(flatten)]
+        inner: Option<Skipping>,
+    }
+
+    assert_eq!(change(Skipping { flag: Some(false) }), None);
+    assert_changes(Skipping { flag: None }, "the field `flag`");
+    assert_changes(Flattened { inner: None }, "a value");
+}
+
+#[test]
+fn a_field_that_is_written_and_not_read_is_refused() {
+    #[derive(Serialize, Deserialize)]
+    struct WriteOnly {
+        #[serde(skip_deserializing)]
+        cache: u8,
+    }
+
+    assert_eq!(change(WriteOnly { cache: 0 }), None);
+    assert_changes(
+        WriteOnly { cache: 1 },
+        "the field `cache` of `WriteOnly` is written and not",
+    );
+}
+
+#[test]
+fn an_address_with_a_scope_is_refused() {
+    let address = |text: &str| text.parse::<SocketAddr>().unwrap();
+    assert_eq!(change(["[fe80::1]:80", "192.0.2.1:80"].map(address)), None);
+    assert_changes(address("[fe80::1%2]:80"), "a value");
+}
+
+#[test]
+fn a_value_that_is_read_back_as_it_was_is_accepted() {
+    #[derive(Serialize, Deserialize)]
     struct Unit;
 
-    for place in [
-        nil_some(&(None::<u8>, (), Value::Null)),
-        nil_some(&Some(vec![None::<u8>])),
-        nil_some(&Some(json!({"a": null}))),
-        nil_some(&Some(Variants::Newtype(()))),
-        nil_some(&Some(New { added: (), kept: 1 })),
-        nil_some(&(Some(Unit), Some(1_u128), Some('a'), Some(0.5_f32), ())),
+    let set = HashSet::<_>::from_iter((0..50).map(Some).chain([None]));
+    let map = HashMap::<_, _>::from_iter((0..50).map(|it| (it, json!([it, null]))));
+    for refusal in [
+        change((None::<u8>, (), Value::Null)),
+        change(Some(vec![None::<u8>])),
+        change(Some(json!({"a": null, "b": [-1, 1, 0.5, "c"]}))),
+        change((Some(Variants::Newtype(())), None::<u8>)),
+        change((
+            Some(Unit),
+            Some(1_u128),
+            Some('a'),
+            Some(f32::NAN),
+            None::<u8>,
+        )),
+        change((set, map)),
     ] {
-        assert_eq!(place, None);
+        assert_eq!(refusal, None);
     }
 }
 
@@ -372,9 +573,8 @@ fn deep_enums_are_refused_in_a_new_command_and_read_from_the_log() {
     let deep = chain(513);
     let error = submit(&deep).unwrap_err();
     assert_eq!(error.to_string(), "it is nested more than 512 levels deep");
-    assert!(decode::<Chain>(&encoded(&deep)).unwrap().0 == deep);
+    assert!(decode::<Chain>(&encoded(&deep)).unwrap() == deep);
     assert!(read::<Chain>(&encoded(&deep)[..]).unwrap() == deep);
-    assert_eq!(nil_some(&deep), None);
 }
 
 #[test]
@@ -389,7 +589,7 @@ fn thread_of_a_node_reads_what_rmp_serde_alone_reads_with_a_stack_of_8_mib() {
         let mut bytes = Vec::new();
         write(&chain, &mut bytes).unwrap();
         assert!(read::<Chain>(&bytes[..]).unwrap() == chain);
-        assert!(decode::<Chain>(&bytes).unwrap().0 == chain);
+        assert!(decode::<Chain>(&bytes).unwrap() == chain);
     });
     watched.unwrap().join().unwrap();
 }
@@ -418,7 +618,7 @@ fn bytes_of_a_command_are_a_byte_string() {
     assert_eq!(command_bytes(&vec![1_u8, 200, 255]), [0xc4, 3, 1, 200, 255]);
     // Neither another byte string nor the order of a `HashMap` prevents that.
     let files = (0..20).map(|name| (name, vec![200_u8; 1000]));
-    let files = std::collections::HashMap::<u8, _>::from_iter(files);
+    let files = HashMap::<u8, _>::from_iter(files);
     let command = (u128::MAX, ByteString::from(c"id"), files);
     assert!(command_bytes(&command).len() < 20 * 1010);
 }

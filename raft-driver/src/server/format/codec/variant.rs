@@ -4,14 +4,14 @@
 //! [`Named`] reads that name itself, and hands it on. So the format's large function for any value
 //! is compiled for one visitor, and not for that of each enum.
 //!
-//! An enum with serde's `tag` and no `content` never tells its variants, so it cannot be checked.
+//! An enum with serde's `tag` and no `content` never tells its variants, so it is not seen here.
 
-use std::cell::RefCell;
 use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, Error, Visitor};
 
-use super::{Field, add_field};
+use super::Field;
+use super::decoder::Findings;
 use crate::server::prelude::*;
 
 /// The enum whose variant is being read.
@@ -20,8 +20,8 @@ pub(super) struct Variants<'a> {
     pub(super) owner: &'static str,
     /// With their aliases. An enum that is decoded by hand may list none, and is not checked then.
     pub(super) names: &'static [&'static str],
-    /// Gets a name that is not in `names`.
-    pub(super) ignored: &'a RefCell<Vec<Field>>,
+    /// Gets a variant that is not in `names`.
+    pub(super) findings: &'a Findings,
 }
 
 /// The identifier of a variant, in each form that serde's derived code accepts.
@@ -45,8 +45,7 @@ impl Visitor<'_> for Variants<'_> {
         }
         // Without `other` the decoding fails, and nobody reads this finding.
         if !self.names.is_empty() {
-            let variant = Field::variant(self.owner, text);
-            add_field(&mut self.ignored.borrow_mut(), variant);
+            self.findings.note_ignored(Field::variant(self.owner));
         }
         Ok(Name::Unknown(text.into()))
     }

@@ -85,10 +85,8 @@ fn an_alarm_raises_only_its_own_metric() {
             Alarm::Network(NetworkAlarm::CertificateExpired),
             "certificate_expired",
         ),
-        (Alarm::FieldIgnored, "field_ignored"),
         (Alarm::SnapshotNotSaved, "snapshot_not_saved"),
         (Alarm::SnapshotUnreadable, "snapshot_unreadable"),
-        (Alarm::SnapshotLossy, "snapshot_lossy"),
     ] {
         let mut status = leading();
         status.alarms.push(alarm);
@@ -98,7 +96,7 @@ fn an_alarm_raises_only_its_own_metric() {
             .filter(|line| line.starts_with("raft_alarm"))
             .partition(|line| line.ends_with(" 1"));
         assert_eq!(raised, [format!("raft_alarm{{alarm=\"{label}\"}} 1")]);
-        assert_eq!(others.len(), 12);
+        assert_eq!(others.len(), 10);
     }
 }
 

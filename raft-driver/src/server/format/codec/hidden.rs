@@ -1,0 +1,211 @@
+//! Finds a field or a variant that a tagged, untagged or flattened type ignores.
+//!
+//! Such types decode from a buffer of serde's own, where the decoder cannot see what they skip. So
+//! the decoded value is encoded again, and an entry of a map that is missing then is a suspect. It
+//! may still have been read under an alias, or dropped on purpose. To tell, the bytes are edited,
+//! and decoded once more:
+//!
+//! - A field is ignored if the type reads the same value without it, and also with two of it. serde
+//!   refuses a second one of each field that a type declares.
+//! - A variant is read as `#[serde(other)]` if the type reads the same value under another name.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::Deserialize as _;
+
+use super::Field;
+use super::skipped::Skipped;
+use crate::server::prelude::*;
+
+/// No more suspects than this are tried in one value, because each try decodes all of it.
+const SUSPECTS_MAX: usize = 64;
+
+/// Decodes a value, and encodes it again. It returns `None` if either fails.
+pub(super) type Recode<'a> = &'a dyn Fn(&[u8]) -> Option<Vec<u8>>;
+
+/// Which program has written a value, by its version.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Writer {
+    /// It may have used a variant that this program drops on purpose.
+    Earlier,
+    Later,
+}
+
+/// An entry of an encoded map, as positions in its bytes.
+struct Entry {
+    /// The header of the map.
+    header: Range<usize>,
+    /// The number of entries in the map.
+    count: u32,
+    key: Range<usize>,
+    value: Range<usize>,
+}
+
+impl Entry {
+    const fn whole(&self) -> Range<usize> {
+        self.key.start..self.value.end
+    }
+
+    /// The bytes with this entry `times` times in its map.
+    fn repeated(&self, bytes: &[u8], times: u32) -> Vec<u8> {
+        let mut edited = bytes[..self.header.start].to_vec();
+        edited.push(0xdf);
+        edited.extend((self.count - 1).saturating_add(times).to_be_bytes());
+        edited.extend(&bytes[self.header.end..self.key.start]);
+        (0..times).for_each(|_| edited.extend(&bytes[self.whole()]));
+        edited.extend(&bytes[self.value.end..]);
+        edited
+    }
+
+    /// The bytes with a text as this entry's value that names no variant.
+    fn renamed(&self, bytes: &[u8]) -> Vec<u8> {
+        let (before, after) = (&bytes[..self.value.start], &bytes[self.value.end..]);
+        [before, b"\xa1\0", after].concat()
+    }
+}
+
+/// Reads an encoded value without its type.
+struct Walk<'a> {
+    bytes: &'a [u8],
+    rest: &'a [u8],
+    /// The entries whose value has any data.
+    entries: Vec<Entry>,
+}
+
+impl<'a> Walk<'a> {
+    /// The entries with data in an encoded value, each before those that it contains.
+    fn entries(bytes: &'a [u8]) -> Option<Vec<Entry>> {
+        let mut walk = Walk {
+            bytes,
+            rest: bytes,
+            entries: Vec::new(),
+        };
+        walk.value()?;
+        walk.entries.sort_by_key(|entry| entry.key.start);
+        Some(walk.entries)
+    }
+
+    const fn position(&self) -> usize {
+        self.bytes.len() - self.rest.len()
+    }
+
+    /// Passes one value, and returns whether it has data.
+    fn value(&mut self) -> Option<bool> {
+        let start = self.position();
+        let marker = *self.rest.first()?;
+        let (count, rest) = match *self.rest {
+            [0x80..=0x9f, ref rest @ ..] => (u32::from(marker & 0x0f), rest),
+            [0xdc | 0xde, a, b, ref rest @ ..] => (u32::from_be_bytes([0, 0, a, b]), rest),
+            [0xdd | 0xdf, a, b, c, d, ref rest @ ..] => (u32::from_be_bytes([a, b, c, d]), rest),
+            _ => {
+                let leaf = Skipped::deserialize(&mut rmp_serde::Deserializer::new(&mut self.rest));
+                return Some(leaf.ok()? != Skipped::Empty);
+            }
+        };
+        self.rest = rest;
+
+        let header = start..self.position();
+        let mut has_data = false;
+        for _ in 0..count {
+            has_data |= match marker {
+                0x80..=0x8f | 0xde | 0xdf => self.entry(header.clone(), count)?,
+                _ => self.value()?,
+            };
+        }
+        Some(has_data)
+    }
+
+    /// Passes one entry of a map, and returns whether its value has data.
+    fn entry(&mut self, header: Range<usize>, count: u32) -> Option<bool> {
+        let start = self.position();
+        self.value()?;
+        let middle = self.position();
+        let has_data = self.value()?;
+        if has_data {
+            self.entries.push(Entry {
+                header,
+                count,
+                key: start..middle,
+                value: middle..self.position(),
+            });
+        }
+        Some(has_data)
+    }
+}
+
+/// How often the entries of an encoded value have each `part`.
+fn census<'a>(
+    bytes: &'a [u8],
+    entries: &[Entry],
+    part: fn(&Entry) -> Range<usize>,
+) -> BTreeMap<&'a [u8], usize> {
+    let mut counts = BTreeMap::new();
+    for entry in entries {
+        *counts.entry(&bytes[part(entry)]).or_default() += 1;
+    }
+    counts
+}
+
+/// How often each byte occurs. That is the same in whichever order a `HashMap` is written.
+fn histogram(bytes: &[u8]) -> [usize; 256] {
+    let mut counts = [0; 256];
+    for byte in bytes {
+        counts[usize::from(*byte)] += 1;
+    }
+    counts
+}
+
+fn text_in(bytes: &[u8]) -> Option<&str> {
+    // rmp-serde would also take a byte string for text.
+    let is_text = matches!(bytes.first(), Some(0xa0..=0xbf | 0xd9..=0xdb));
+    is_text.then(|| rmp_serde::from_slice(bytes).ok())?
+}
+
+/// A field with data or a variant in `stored` that the type `owner` ignores. `again` is the
+/// decoded value in the same encoding.
+pub(super) fn ignored(
+    owner: &'static str,
+    (stored, again): (&[u8], &[u8]),
+    writer: Writer,
+    recode: Recode<'_>,
+) -> Option<Field> {
+    if stored == again {
+        return None;
+    }
+    let (entries, kept) = (Walk::entries(stored)?, Walk::entries(again)?);
+    let keys = census(stored, &entries, |entry| entry.key.clone());
+    let kept_keys = census(again, &kept, |entry| entry.key.clone());
+    let kept_entries = census(again, &kept, Entry::whole);
+
+    let expected = histogram(again);
+    let is_same = |edited: Vec<u8>| recode(&edited).is_some_and(|it| histogram(&it) == expected);
+    let mut suspects = 0;
+    let mut cleared_until = 0;
+    for entry in &entries {
+        let key = &stored[entry.key.clone()];
+        let Some(name) = text_in(key).filter(|_| entry.key.start >= cleared_until) else {
+            continue;
+        };
+        if kept_entries.contains_key(&stored[entry.whole()]) {
+            continue;
+        } else if kept_keys.get(key) < keys.get(key) {
+            if is_same(entry.repeated(stored, 2)) && is_same(entry.repeated(stored, 0)) {
+                return Some(Field::new(owner, name));
+            }
+            // If the field is dropped on purpose, so is all that it contains.
+            cleared_until = entry.value.end;
+        } else if writer == Writer::Later && text_in(&stored[entry.value.clone()]).is_some() {
+            if is_same(entry.renamed(stored)) {
+                return Some(Field::variant(owner));
+            }
+        } else {
+            continue;
+        }
+        suspects += 1;
+        if suspects == SUSPECTS_MAX {
+            break;
+        }
+    }
+    None
+}
