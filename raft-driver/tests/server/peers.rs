@@ -51,6 +51,8 @@ fn misdirected(theirs: &Cluster, address: &str) -> Handle<Ledger> {
 fn wiping_all_initial_members_creates_no_second_cluster() {
     let mut cluster = three(2);
     cluster.stop_all(1..=2);
+    // Node 3 must not lead, or it invites the others, and they join instead of stopping.
+    cluster.restart(3);
     (1..=2).for_each(|id| cluster.wipe(id));
     cluster.start(2);
     cluster.start(1);
