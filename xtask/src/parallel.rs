@@ -103,17 +103,29 @@ pub(crate) fn run(context: &Context, steps: &[&'static Step]) -> Result<Vec<Repo
     let program = copy_of(&tools::this_program()?, &scratch)?;
     let work = |lane| {
         let steps = std::iter::from_fn(|| next(lane));
-        let reports = steps.map(|step| run_apart(context, step, &mut command(&program, step)));
-        reports.collect::<Vec<_>>()
+        let ends = steps.map(|step| run_apart(context, step, &mut command(&program, step)));
+        ends.collect::<Vec<_>>()
     };
-    let mut reports: Vec<_> = std::thread::scope(|scope| {
+    let mut ends: Vec<_> = std::thread::scope(|scope| {
         let lanes: [_; LANES] = std::array::from_fn(|lane| scope.spawn(move || work(lane)));
         let ended = lanes.map(|lane| lane.join().expect("a lane only starts and waits"));
         ended.into_iter().flatten().collect()
     });
     let place = |report: &Report| steps.iter().position(|step| step.word == report.word);
-    reports.sort_by_key(place);
-    Ok(reports)
+    ends.sort_by_key(|(report, _)| place(report));
+    // A host may show only the end of a long log.
+    for (report, output) in &ends {
+        if report.outcome == Outcome::Failed {
+            println!("\n-- {} failed\n{}", report.word, last_lines(output));
+        }
+    }
+    Ok(ends.into_iter().map(|(report, _)| report).collect())
+}
+
+fn last_lines(output: &str) -> String {
+    const COUNT: usize = 25;
+    let lines: Vec<_> = output.lines().collect();
+    lines[lines.len().saturating_sub(COUNT)..].join("\n")
 }
 
 /// Steps run from a copy of this program, because one of them rebuilds it while others still start
@@ -155,8 +167,8 @@ fn command(program: &Path, step: &Step) -> Command {
     }
 }
 
-/// Runs a step as a process of its own, which `command` begins.
-fn run_apart(context: &Context, step: &'static Step, command: &mut Command) -> Report {
+/// Runs a step as a process of its own, which `command` begins. Prints and returns its output.
+fn run_apart(context: &Context, step: &'static Step, command: &mut Command) -> (Report, String) {
     println!("-- {} begins", step.word);
     let start = Instant::now();
     command.args([step.word, ONE_OF_SEVERAL]);
@@ -167,12 +179,13 @@ fn run_apart(context: &Context, step: &'static Step, command: &mut Command) -> R
     let output = output.map_or_else(|error| format!("{error:#}"), |(_, output)| output);
     let (output, (outcome, worked)) = ended(&output);
     println!("{output}");
-    Report {
+    let report = Report {
         word: step.word,
         took: start.elapsed(),
         worked,
         outcome,
-    }
+    };
+    (report, output.into())
 }
 
 /// Splits a step's output from its report line. A process without that line has failed.
