@@ -1,6 +1,6 @@
 //! Members compare their states without being asked: after a start, and after commands.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -323,19 +323,16 @@ fn an_idle_cluster_compares_nothing() {
 #[test]
 fn comparing_takes_at_most_a_hundredth_of_the_time_of_the_slowest_member() {
     let mut cluster = Cluster::new(3, |_| sum(0));
-    cluster.delay_jobs(3, "save", 3 * SECOND);
-    let mut began = BTreeMap::new();
-    while began.len() < 3 {
-        execute(&mut cluster, 1);
-        if let Some(index) = compared_at(&cluster) {
-            began.entry(index).or_insert(cluster.elapsed());
-        }
-    }
-    let times = Vec::from_iter(began.into_values());
-    for pair in times.windows(2) {
-        // The times are only sampled, once per command.
-        assert!(pair[1] - pair[0] > 296 * SECOND, "{times:?}");
-    }
+    cluster.delay_jobs(3, "save", SECOND);
+    execute(&mut cluster, 1);
+    cluster.block_on(cluster.handle(1).verify()).unwrap();
+    let first = compared_at(&cluster);
+    execute(&mut cluster, 1);
+    // That comparison began about four seconds ago, and the next is due after a hundred.
+    cluster.run_for(90 * SECOND);
+    assert_eq!(compared_at(&cluster), first);
+    cluster.run_for(10 * SECOND);
+    assert!(compared_at(&cluster) > first);
 }
 
 #[test]
