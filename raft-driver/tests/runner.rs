@@ -5,6 +5,7 @@ mod calls;
 mod channel;
 mod devices;
 mod faults;
+mod first_state;
 mod hardware;
 mod keys;
 mod membership;

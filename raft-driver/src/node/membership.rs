@@ -68,6 +68,20 @@ where
         Ok(())
     }
 
+    /// Asks for the log's first snapshot once a group that has formed gets a learner. The learner's
+    /// firmware may have another default state than the one on which the log builds.
+    #[cfg(feature = "runner")]
+    pub(crate) fn keep_first_entry_from_learners(&mut self) {
+        let may_send_first_entry = |raft: &P| {
+            let mut standings = raft.members().map(|seat| seat.standing);
+            raft.base().index == LogIndex::ZERO
+                && standings.any(|standing| standing == raft_core::Standing::Learner)
+        };
+        if !self.admission.is_bootstrapping() && self.raft().is_some_and(may_send_first_entry) {
+            self.snapshots.note_lack_of_room();
+        }
+    }
+
     /// Bootstraps the group if that is due, or requests admission.
     pub(super) fn drive_admission(
         &mut self,

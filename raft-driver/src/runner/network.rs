@@ -181,6 +181,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             let _ = raft.change_stickiness(self.election_timeout);
         }
 
+        node.keep_first_entry_from_learners();
         node.serve_without_frames(now, Staging::load, &mut callback(handle, timer, outbox))?;
         if outbox.has_room_for_frame() {
             node.transmit_one(

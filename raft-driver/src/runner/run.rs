@@ -270,7 +270,7 @@ where
         let snapshot = recovered.snapshot();
         let disk = Staging::new(handle.shared, &staged, &mut buffers.fresh, snapshot);
         let mut disk = disk.ok_or(Error::UnreadableState)?;
-        let state = disk.load(&snapshot).ok_or(Error::UnreadableState)?;
+        let state = disk.load_base().ok_or(Error::UnreadableState)?;
         // The two `None`s reserve memory in this future. The client slots track calls in flight.
         let mut slots_memory = None;
         let mut node_memory = None;

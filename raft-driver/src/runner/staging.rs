@@ -8,6 +8,10 @@
 //! A *rewrite* replaces the whole journal. The records are those of [`Flash`](crate::Flash), and
 //! one more: every rewrite starts with a [`StartRecord`].
 //!
+//! Until the log has a snapshot, the snapshot's record holds the *first state*, on which the log
+//! builds. An update that changes `Default` therefore does not change what the log has done. The
+//! log's descriptor has the size zero meanwhile, so earlier releases ignore those bytes.
+//!
 //! During the *trial* of a firmware update, the bootloader can still revert to the previous
 //! firmware, so snapshots are *downgraded* to the format of that firmware.
 
@@ -194,6 +198,32 @@ impl<'a, S: StateMachine> Staging<'a, S> {
     pub(super) fn load(&mut self, descriptor: &Snapshot) -> Option<StateRef<'a, S>> {
         self.with_snapshot(descriptor, |bytes| install(self.shared, bytes))?;
         Some(StateRef(Some(self.shared)))
+    }
+
+    /// Like [`load`](Self::load), for the snapshot of the replayed log. Without one, it restores
+    /// the stored first state if that is not the default state. If none is stored, the next rewrite
+    /// stores the default state. Not inlined, to keep its frame off the event loop's stack.
+    #[inline(never)]
+    pub(super) fn load_base(&mut self) -> Option<StateRef<'a, S>> {
+        let descriptor = self.base_descriptor;
+        let state = self.load(&descriptor)?;
+        if descriptor.size > 0 {
+            return Some(state);
+        }
+
+        // This leaves no descriptor if the default state cannot be saved and read back.
+        let _ = self.save(&state, descriptor.last);
+        let saved = self.fresh_descriptor.take().map(|_| self.fresh.as_slice());
+        let default = saved.unwrap_or_default();
+        let mut first = self.staged.base_snapshot.try_borrow_mut().ok()?;
+        match first.as_slice() {
+            [] if default.first().is_some_and(|it| self.breaks_revert(*it)) => {}
+            [] => first.put(0, default)?,
+            // An equal state is not restored, which would reset the fields that serde skips.
+            [_version, bytes @ ..] if default.get(1..) == Some(bytes) => {}
+            snapshot => install(self.shared, snapshot)?,
+        }
+        Some(state)
     }
 
     /// Whether the bootloader can revert to firmware that cannot read this version.

@@ -30,6 +30,10 @@ use crate::{Sink, Source, State};
 /// Each node upgrades its own last snapshot, and applies the later commands again. So old commands
 /// must keep their effect: upgrading before or after one must give the same state. Let only new
 /// commands change a new field, or the members' states will differ.
+///
+/// A node stores the default state with which it has begun. Until its first snapshot it upgrades
+/// that state, unless the new default has the same bytes. So a new `Default` changes only groups
+/// that are created later. Give all initial members of a group the same one.
 pub trait StateMachine: Default + Serialize + DeserializeOwned {
     /// The commands that change the state.
     type Command: Serialize + DeserializeOwned;
