@@ -186,12 +186,17 @@ fn events_alarms_and_waits_name_what_they_are_about() {
         (Waiting::Discovery { silent: vec![NODE] }, "from nodes 7;"),
         (Waiting::Quorum { silent: vec![] }, "from nodes none;"),
         (Waiting::AdmissionBlocked, "restart or remove a member"),
+        (
+            Waiting::FirstStatesDiffer { peers: vec![NODE] },
+            "nodes 7 have another first state",
+        ),
     ]);
     assert_texts(&[
         (Alarm::ApplyStalled, "hangs"),
         (Alarm::StateTooLarge, "`state_bytes_max`"),
         (Alarm::StatesDiffer, "different digests"),
         (Alarm::WindowTooSmall(NODE), "too long for node 7"),
+        (Alarm::FirstStateDiffers(NODE), "node 7 has another first"),
     ]);
     assert_texts(&[
         (GroupError::Unknown, "no such group"),

@@ -2,6 +2,7 @@
 
 mod backups;
 mod catalog;
+mod first_state;
 mod fixtures;
 mod health;
 mod isolation;

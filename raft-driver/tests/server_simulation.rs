@@ -116,8 +116,11 @@ enum Flaw {
     DeafRestore,
     /// A node that is told to create a cluster does not hear the members that know it.
     DeafCreation,
-    /// A new member gets the log from its first entry, as it does under `hold_version`.
+    /// A new member gets the log from its first entry, as it does under `hold_version` if its
+    /// program has another version.
     WholeLog,
+    /// A node does not keep its first state.
+    LostFirstState,
     /// A read waits only for the entry before its position.
     EarlyRead,
     /// A watch looks only once.
@@ -202,6 +205,7 @@ const REQUIRED: &[&str] = &[
     "interrupted creation",
     "second creation refused",
     "first state received",
+    "other first state",
     "states compared",
     "old rule in the new program",
     "new rule",
@@ -330,11 +334,9 @@ fn a_late_creation_that_ignores_its_cluster_is_caught() {
 #[slow]
 #[test]
 fn a_member_without_the_first_state_is_caught() {
-    assert_catches(
-        Invariant::FirstState,
-        Flaw::WholeLog,
-        Operation::ExistingData,
-    );
+    for flaw in [Flaw::WholeLog, Flaw::LostFirstState] {
+        assert_catches(Invariant::FirstState, flaw, Operation::ExistingData);
+    }
 }
 
 #[slow]

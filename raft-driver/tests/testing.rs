@@ -5,6 +5,7 @@ mod batches;
 mod check;
 mod existing_data;
 pub(crate) mod fields;
+mod first_state;
 mod local_reads;
 mod lost_frames;
 pub(crate) mod overload;
@@ -124,7 +125,18 @@ fn calls_end_when_the_cluster_is_dropped() {
 #[test]
 #[should_panic(expected = "the states of nodes 1 and 2 differ")]
 fn different_states_are_reported() {
-    Cluster::new(3, Sum).assert_converged();
+    /// Its node's id is no part of its snapshot.
+    #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(crate = "raft_driver::serde")]
+    struct Local(#[serde(skip)] u64, ());
+
+    impl InMemory for Local {
+        type Command = ();
+        type Answer = ();
+        fn apply(&mut self, (): (), _: &Context) {}
+    }
+
+    Cluster::new(3, |id| Local(id, ())).assert_converged();
 }
 
 #[slow]

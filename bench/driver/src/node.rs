@@ -108,6 +108,8 @@ fn run_on<P: Server>(new: fn(&str, u64, PathBuf) -> Builder<P>, arguments: &[&st
         false => builder.join(&members, store)?,
     };
     println!("{}", began.elapsed().as_micros());
+    // A start freezes the first state, which is no snapshot.
+    freezes.store(0, Relaxed);
     let writer = Writer {
         node,
         keys: keys.parse()?,

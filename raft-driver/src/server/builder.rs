@@ -165,15 +165,16 @@ impl<P: Server> Builder<P> {
     }
 
     /// Starts one of the first members of a cluster. All of them get the same list of ids and
-    /// addresses, and an empty `state`. The cluster is created once all of them are running.
+    /// addresses, and the same `state`. The cluster is created once all of them are running.
     ///
     /// A member whose disk was lost is started in the same way, and rejoins. **The exception is a
     /// list with only this node.** After a lost disk it stops if a member that was added later
     /// reaches it, and otherwise creates a second cluster. So do not leave such a list in a
     /// supervisor once the cluster has grown.
     ///
-    /// The members' first states are not compared. To begin with existing data, use
-    /// [`start`](Self::start) and [`Handle::create_cluster`].
+    /// The node stores its first state, and restores it if a later start passes another. Members
+    /// whose first states differ [form no cluster](super::Waiting::FirstStatesDiffer). To begin with
+    /// the data of one node, use [`start`](Self::start) and [`Handle::create_cluster`].
     ///
     /// # Errors
     ///

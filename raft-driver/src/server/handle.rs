@@ -250,7 +250,7 @@ impl<S: StateMachine> Handle<S> {
     /// is [known to one](super::Refusal::KnownTo), or is an [initial
     /// member](super::Refusal::InitialMember). The node then goes on as before. After
     /// [`Error::Snapshot`], or a crash during this call, the cluster may exist without that
-    /// snapshot. Start the node with its first state until [`snapshot`](Self::snapshot) succeeds.
+    /// snapshot. Then call [`snapshot`](Self::snapshot).
     #[doc(alias("initialize", "init", "found"))]
     pub fn create_cluster(&self) -> Call<()> {
         if self.node.host.is_some() {

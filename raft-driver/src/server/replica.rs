@@ -17,7 +17,7 @@
 //! | Job | Modules |
 //! |---|---|
 //! | What all parts use | `env`, `inputs`, `queries`, `deadlines` |
-//! | Starting and stopping | `open`, `rebuilt`, `origin`, `creation`, `backup`, `dry_run`, `closing` |
+//! | Starting and stopping | `open`, `rebuilt`, `first_state`, `origin`, `creation`, `backup`, `dry_run`, `closing` |
 //! | Getting commands into the log | `proposals`, `forwarded`, `fast_path`, `clock` |
 //! | Refusing commands | `overload`, `pace`, `quota` |
 //! | Applying commands | `delivery`, `applying` |
@@ -43,6 +43,7 @@ pub(super) mod dry_run;
 mod env;
 mod explain;
 mod fast_path;
+mod first_state;
 mod forwarded;
 mod health;
 pub(super) mod hosted;
@@ -305,6 +306,9 @@ impl Replica {
             self.membership
                 .review(env, raft, &self.admission, proposals);
             self.membership.invite(env, raft, link, &self.admission);
+            self.outgoing
+                .newcomers
+                .notify(env, raft, link, &self.admission);
             let mut needed = self.outgoing.review(env, raft, &self.store);
             // An initial member that has yet to join must get the log, and keep its own state.
             let is_bootstrapping = self.membership.is_bootstrapping(raft, &self.admission);

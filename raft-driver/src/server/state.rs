@@ -64,6 +64,9 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// the same answers. So `apply` reads no clock, draws no random number, and does not depend on the
 /// order of a `HashMap`. [`Context`] has a time on which all members agree.
 ///
+/// A node stores the state with which it begins, and restores that if a later start passes another
+/// while there is no snapshot. So a new `Default` changes only clusters that are created later.
+///
 /// On a real node, every method that takes `self` runs on a thread of the node, and so does `drop`.
 /// So a state may block on an async runtime, as tokio's `Handle::block_on` does.
 ///
@@ -162,7 +165,8 @@ pub trait StateMachine: Send + 'static {
     /// For a state that is stored on its own: the [index](Context::index) of the last command that
     /// it contains, and zero before the first. Store it in the same transaction as the command's
     /// effect, and include it in snapshots. A start then applies only later commands, and the state
-    /// is frozen only for a backup or for a member that needs it.
+    /// is copied only for a backup or for a member that needs it. Such a state must implement
+    /// [`owner`](Self::owner) and [`set_owner`](Self::set_owner), or its node stops.
     #[doc(alias("last_applied", "on_disk"))]
     fn applied_index(&self) -> Option<u64> {
         None

@@ -1,9 +1,11 @@
 //! A node's data directory, as the [jobs](super::jobs) read and write it through [`Storage`].
 //!
+//! `first_state` is the file with the state on which the log builds.
 //! `index` and `stream` find old entries in the journal. `backup` has the parts of a backup besides
 //! the state, and `kept` exempts one snapshot from pruning.
 
 pub(crate) mod backup;
+pub(super) mod first_state;
 pub(super) mod index;
 pub(super) mod kept;
 pub(super) mod stream;

@@ -1,7 +1,8 @@
 //! Deterministic simulation of hosts with a random operator and random faults.
 //!
 //! One group is idle, one needs snapshots all the time, one is destroyed and created again, one has
-//! its state on disk, and one is ordinary. Afterwards all faults end, and the checks are:
+//! its state on disk, and one is ordinary. In some runs each replica gets another first state at
+//! each start. Afterwards all faults end, and the checks are:
 //!
 //! - Each acknowledged command is where its answer says, none is there twice, and none whose error
 //!   said that it had no effect. A read has seen all that was acknowledged before it.
@@ -90,6 +91,7 @@ impl Run {
         let mut random = Random::new(seed, Stream::Faults);
         let budget = random.pick(&[0, 100 << 10, 64 << 20]);
         let mut world = World::with(INITIAL_HOSTS, seed, move |it| it.memory_bytes_max(budget));
+        world.outside.lock().unwrap().next_first = (seed % 4 == 3).then_some(0);
         for call in GROUPS.map(|name| create(&world.host(1), name)) {
             world.block_on(call).unwrap();
         }
@@ -293,7 +295,7 @@ impl Run {
             for id in listed.hosts {
                 let host = self.world.host(id);
                 let (read, status) = with_group!(host, name, |group| (
-                    group.read_local(|it| it.data.numbers.clone()),
+                    group.read_local(|it| (it.data.numbers.clone(), it.data.first)),
                     group.status()
                 ))
                 .unwrap();
@@ -301,7 +303,7 @@ impl Run {
                 copies.insert((status.cluster.unwrap(), self.world.block_on(read).unwrap()));
             }
             assert_eq!(copies.len(), 1, "the members of {name} differ");
-            let (id, numbers) = copies.pop_first().unwrap();
+            let (id, (numbers, _)) = copies.pop_first().unwrap();
             let own = self
                 .acknowledged
                 .iter()

@@ -6,6 +6,7 @@ use std::ops::{Deref, DerefMut, RangeInclusive};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use raft_driver::GroupId;
 use raft_driver::server::host::{Builder, Host, Placement, Replica};
 use raft_driver::server::{Context, Handle, Settings, StateMachine, Status};
 use raft_driver::testing::Hosts;
@@ -35,6 +36,9 @@ pub(super) struct Data {
     pub(super) numbers: Vec<u64>,
     pub(super) kept: Vec<String>,
     applied: u64,
+    /// Stands for a configuration, which no command changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) first: Option<u64>,
 }
 
 /// What lies outside the hosts.
@@ -46,11 +50,14 @@ pub(super) struct Outside {
     pub(super) numbers: BTreeMap<(u64, String), u32>,
     /// The replicas that fail at their next command.
     pub(super) broken: BTreeSet<u32>,
+    /// If this is set, each state in memory is opened with another first state.
+    pub(super) next_first: Option<u64>,
 }
 
 pub(super) struct Ledger<const ON_DISK: bool = false> {
     pub(super) data: Data,
     number: u32,
+    owner: Option<GroupId>,
     outside: Arc<Mutex<Outside>>,
 }
 
@@ -60,9 +67,15 @@ impl<const ON_DISK: bool> Ledger<ON_DISK> {
         move |replica| {
             let (mut locked, number) = (outside.lock().unwrap(), replica.number());
             (locked.numbers).insert((replica.host(), replica.group().into()), number);
+            let mut data = locked.disks.get(&number).cloned().unwrap_or_default();
+            if let Some(first) = locked.next_first.as_mut().filter(|_| !ON_DISK) {
+                *first += 1;
+                data.first = Some(*first);
+            }
             Ok(Ledger {
-                data: locked.disks.get(&number).cloned().unwrap_or_default(),
+                data,
                 number,
+                owner: None,
                 outside: Arc::clone(&outside),
             })
         }
@@ -99,6 +112,15 @@ impl<const ON_DISK: bool> StateMachine for Ledger<ON_DISK> {
 
     fn applied_index(&self) -> Option<u64> {
         ON_DISK.then_some(self.data.applied)
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.owner
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.owner = Some(cluster);
+        Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {

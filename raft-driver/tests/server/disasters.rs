@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use proof_kit::Random;
 use proof_kit::random::Stream;
+use raft_driver::GroupId;
 use raft_driver::server::{
     Context, Intent, Objection, PeerStop, Reason, Settings, StateMachine, Stop, inspect, resume,
 };
@@ -339,6 +340,7 @@ struct Sum {
     content: (u64, u64),
     /// `None` for a state in memory.
     disk: Option<(Disks, u64)>,
+    owner: Option<GroupId>,
 }
 
 impl StateMachine for Sum {
@@ -364,6 +366,15 @@ impl StateMachine for Sum {
         self.disk.as_ref().map(|_| self.content.0)
     }
 
+    fn owner(&self) -> Option<GroupId> {
+        self.owner
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.owner = Some(cluster);
+        Ok(())
+    }
+
     fn sync(&mut self) -> io::Result<()> {
         if let Some((disks, id)) = &self.disk {
             disks.lock().unwrap().insert(*id, self.content);
@@ -381,6 +392,7 @@ fn roll_back(seed: u64, has_snapshot: bool) -> bool {
     let mut cluster = testing::Cluster::with_settings(3, Settings::new(), seed, move |id| Sum {
         content: (shared.lock().unwrap().get(&id).copied()).unwrap_or_default(),
         disk: is_on_disk.then(|| (Arc::clone(&shared), id)),
+        owner: None,
     });
     let add = |cluster: &mut testing::Cluster<Sum>, id, summand: u64, count| {
         for _ in 0..count {

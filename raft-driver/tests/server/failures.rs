@@ -71,12 +71,15 @@ fn a_state_that_does_not_keep_up_is_reported_and_loses_nothing() {
 #[test]
 fn commands_go_on_while_a_snapshot_is_written() {
     let cluster = Cluster::switched(1);
+    let [freezes, writes] = [Hook::Freeze, Hook::Write].map(|it| cluster.probe(1).calls(it));
     cluster.probe(1).set(Hook::Write, Fault::Block);
-    pad_until(&cluster[1], |_| cluster.probe(1).calls(Hook::Write) > 0);
+    pad_until(&cluster[1], |_| {
+        cluster.probe(1).calls(Hook::Write) > writes
+    });
     assert_eq!(cluster.probe(1).blocked_thread(), "raft-snapshot");
     // A second freeze does not wait for that thread.
     let backup = cluster[1].backup(cluster.site.path("backup"));
-    wait_for(|| (cluster.probe(1).calls(Hook::Freeze) > 1).then_some(()));
+    wait_for(|| (cluster.probe(1).calls(Hook::Freeze) > freezes + 1).then_some(()));
     // This is more than the window holds.
     (0..20).for_each(|_| _ = cluster[1].execute(&padding()).wait().unwrap());
     assert_eq!(cluster[1].status().snapshot_index, 0);

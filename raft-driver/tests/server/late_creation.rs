@@ -150,10 +150,11 @@ fn a_new_member_gets_the_log_if_the_snapshot_fails_or_panics() {
         (Hook::Write, failure),
     ] {
         let mut cluster = Cluster::holding(1..=2);
+        let calls = cluster.probe(1).calls(hook);
         cluster.probe(1).set(hook, fault);
         cluster.add_learner(2);
         cluster.assert_holds(1..=2);
-        assert!(cluster.probe(1).calls(hook) > 0);
+        assert!(cluster.probe(1).calls(hook) > calls);
         assert_eq!(cluster.probe(2).calls(Hook::Restore), 0);
     }
 }

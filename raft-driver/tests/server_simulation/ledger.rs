@@ -104,12 +104,29 @@ impl Oracle {
         }
     }
 
-    /// Gives a node data before its first start. It has that at each start, until it is wiped.
+    /// Gives a node data before its first start. It has that until it is emptied or wiped.
     pub(super) fn fill(&self, node: u64) {
         let mut history = self.history();
         let disk = history.disks.entry(node).or_default();
         disk.written.has_first_data = true;
         disk.synced = disk.written;
+    }
+
+    /// Makes a state in memory start without that data. Returns whether it had the data.
+    pub(super) fn empty(&self, node: u64) -> bool {
+        let mut history = self.history();
+        let disk = history.disks.get_mut(&node);
+        disk.is_some_and(|disk| std::mem::take(disk).written.has_first_data)
+    }
+
+    /// Undoes `empty`. Returns whether there was anything to undo.
+    pub(super) fn refill(&self, node: u64) -> bool {
+        let disk = self.history().disks.get(&node).copied();
+        let was_emptied = !self.is_on_disk && disk.is_some_and(|it| !it.written.has_first_data);
+        if was_emptied {
+            self.fill(node);
+        }
+        was_emptied
     }
 
     pub(super) fn check(&self) {

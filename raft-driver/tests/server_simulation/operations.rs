@@ -40,7 +40,7 @@ pub(super) enum Operation {
     Retirements,
     /// One node's `apply` is slow, although no single batch takes long enough to count as hung.
     SlowApply,
-    /// The cluster begins with data that no command has written.
+    /// The cluster begins with data that no command has written, which a restart may leave out.
     ExistingData,
     /// The nodes start without a list, and the operator creates the cluster at one of them.
     LateCreation,
@@ -115,7 +115,7 @@ impl Operation {
             Self::Rebuild => &[Action::Backup, Action::Backup, Action::Wipe],
             Self::Hang => &[Action::Hang],
             Self::SlowApply => &[Action::SlowDown; 2],
-            Self::ExistingData => &[Action::Wipe; 2],
+            Self::ExistingData => &[Action::Wipe, Action::Wipe, Action::Kill],
             Self::InterruptBootstrap
             | Self::HangUnderLoad
             | Self::SlowLinks

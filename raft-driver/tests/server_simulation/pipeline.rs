@@ -119,12 +119,13 @@ raft_only! {
         for write_time in [3, 5, 8, 13, 21].map(Duration::from_millis) {
             let mut cluster = cluster::<Copies>(Duration::from_millis(2));
             let leader = cluster.leader();
+            let copies = |state: &Copies| state.count.load(Ordering::Relaxed);
+            let at_start = cluster.block_on(cluster.handle(leader).read(copies)).unwrap();
             cluster.delay_jobs(leader, "journal", write_time);
             load(&mut cluster);
             cluster.run_for(Duration::from_secs(1));
 
-            let begun = cluster.handle(leader).read(|state| state.count.load(Ordering::Relaxed));
-            let begun = cluster.block_on(begun).unwrap();
+            let begun = cluster.block_on(cluster.handle(leader).read(copies)).unwrap() - at_start;
             let saved = cluster.handle(leader).status().counters.snapshots_saved;
             assert!(saved >= 4, "{saved}");
             assert_eq!(begun, saved, "with writes of {write_time:?}");

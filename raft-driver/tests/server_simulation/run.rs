@@ -66,11 +66,9 @@ impl Plan {
         for operation in &operations {
             actions.extend(operation.actions());
         }
-        // A failed snapshot costs a new member the first state, unless a late creation has saved
-        // one.
+        // A new member needs a snapshot for the first state, unless a late creation has saved one.
         let has = |operation| operations.contains(&operation);
         let needs_snapshots = has(Operation::ExistingData) && !has(Operation::LateCreation);
-        actions.retain(|it| !(needs_snapshots && matches!(it, FailDisk | FillDisk)));
 
         let nodes = random.pick(&[1, 2, 3, 3, 3, 3, 4, 5]);
         let limits = Limits {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use proof_kit::Random;
+use raft_driver::node_io::Directory as _;
 use raft_driver::raft_core::GroupId;
 use raft_driver::server::{Call, Handle, Position, Settings, StateMachine};
 
@@ -259,6 +260,7 @@ impl Starts {
         id: u64,
         backup: Option<&Path>,
     ) -> io::Result<()> {
+        self.vary_first_state(world, id);
         let right = self.right(world, id);
         let mut given = self.vary(world, id, right.clone(), backup);
         loop {
@@ -280,11 +282,31 @@ impl Starts {
             } else if is_misplaced && given.origin != right.origin {
                 world.coverage.add("origin refused", 1);
                 (given.origin, given.members) = (right.origin.clone(), right.members.clone());
+            } else if why.contains("has only the digest") && world.oracle.refill(id) {
+                world.coverage.add("first state refused", 1);
             } else if why.contains("window_bytes") && given.limits.window_bytes < 64 << 10 {
                 world.coverage.add("settings refused", 1);
                 given.limits.window_bytes = 64 << 10;
             } else {
                 return Err(error);
+            }
+        }
+    }
+
+    /// Lets a node that has a log start without the data with which it has begun.
+    fn vary_first_state(&mut self, world: &mut World, id: u64) {
+        if !world.has(Operation::ExistingData) || world.oracle.is_on_disk {
+            return;
+        }
+        if world.watch.has_data(id) && self.random.chance(500) && world.oracle.empty(id) {
+            world.coverage.add("other first state", 1);
+        }
+        if world.flaw == Some(Flaw::LostFirstState) {
+            let mut directory = world.cluster.directory(id);
+            let files = directory.files().into_keys();
+            for file in files.filter(|it| it.starts_with("first-state")) {
+                // A disk that fails keeps the file.
+                let _ = directory.remove(&file);
             }
         }
     }
@@ -300,11 +322,13 @@ impl Starts {
             Origin::Restore(_) | Origin::Recover(_) => *it == id,
         };
         let members = (1..=NODES_MAX).filter(is_listed);
+        let is_empty = !world.oracle.history().disks.contains_key(&id);
+        let is_newer = world.flaw == Some(Flaw::WholeLog) && is_empty;
         Arguments {
             members: members.map(|it| (it, format!("node-{it}"))).collect(),
             origin,
             limits: self.limits.unwrap_or(world.plan.limits),
-            version: world.has(Operation::Versions).into(),
+            version: (world.has(Operation::Versions) || is_newer).into(),
         }
     }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use raft_driver::GroupId;
 use raft_driver::server::{Call, Commands, Context, Error, Settings, StateMachine, Stop};
 use raft_driver::testing::{Cluster, DifferenceKind, check_state_by};
 
@@ -30,15 +31,17 @@ enum Habit {
 struct Table {
     /// The sum and the applied index.
     stored: (u64, u64),
+    owner: Option<GroupId>,
     habit: Habit,
     batches: Arc<Mutex<Vec<Vec<u64>>>>,
 }
 
 impl Table {
     fn new(habit: Habit) -> Self {
-        let (stored, batches) = Default::default();
+        let (stored, owner, batches) = Default::default();
         Table {
             stored,
+            owner,
             habit,
             batches,
         }
@@ -100,6 +103,15 @@ impl StateMachine for Table {
 
     fn applied_index(&self) -> Option<u64> {
         Some(self.stored.1)
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.owner
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.owner = Some(cluster);
+        Ok(())
     }
 }
 

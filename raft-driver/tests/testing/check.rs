@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::SystemTime;
 
+use raft_driver::GroupId;
 use raft_driver::serde::{Deserialize, Serialize};
 use raft_driver::server::{Context, InMemory, StateMachine, Streamed};
 use raft_driver::testing::{Difference, DifferenceKind, check_state, check_state_by};
@@ -134,6 +135,7 @@ enum Mistake {
 struct Database {
     sum: Arc<AtomicU64>,
     index: u64,
+    owner: Option<GroupId>,
     mistake: Option<Mistake>,
 }
 
@@ -177,6 +179,15 @@ impl StateMachine for Database {
     fn applied_index(&self) -> Option<u64> {
         Some(self.index)
     }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.owner
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.owner = Some(cluster);
+        Ok(())
+    }
 }
 
 #[test]
@@ -200,6 +211,7 @@ fn database(index: u64, mistake: Option<Mistake>) -> Database {
     Database {
         sum: Arc::default(),
         index,
+        owner: None,
         mistake,
     }
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use raft_driver::GroupId;
 use raft_driver::server::{Context, Handle, Settings, StateMachine};
 use raft_driver::testing::Cluster;
 
@@ -56,28 +57,19 @@ fn a_command_at_a_new_member_gets_its_answer_in_spite_of_the_snapshot() {
 }
 
 #[test]
-fn an_empty_founder_does_not_overwrite_a_filled_one() {
-    let mut cluster = Cluster::new(3, |id| Sum(if id == 1 { 0 } else { 70 }));
-    assert_eq!(add(&mut cluster, 1, 1), Ok(1));
-    cluster.run_for(5 * SECOND);
-    for id in [2, 3] {
-        let node = cluster.handle(id);
-        assert_eq!(cluster.block_on(node.read(|sum| sum.0)), Ok(71));
-        assert_eq!(node.status().snapshot_index, 0);
-    }
-}
-
-#[test]
 fn a_snapshot_while_the_cluster_forms_does_not_reach_the_other_founders() {
+    // Another version's first state cannot be judged, so this cluster forms.
     let eager = Settings::new().snapshot_log_bytes_min(1);
-    let mut cluster = Cluster::unstarted(3, eager, 0, |id| Sum(if id == 1 { 0 } else { 70 }));
-    (1..=3).for_each(|id| cluster.restart(id));
+    let mut cluster = Cluster::unstarted(3, eager, 0, |_| Account::<1> { balance: 70 });
+    cluster.restart_as(1, |_| Account::<0>::default());
+    (2..=3).for_each(|id| cluster.restart(id));
     cluster.run_until(|it| it.raft(1).is_some());
     cluster.partition(&[1]);
     cluster.run_for(SECOND);
-    assert!(cluster.handle(1).status().snapshot_index > 0);
+    assert!(cluster.handle_as::<Account<0>>(1).status().snapshot_index > 0);
     cluster.heal();
-    assert_eq!(add(&mut cluster, 2, 1), Ok(71));
+    let read = cluster.handle(2).read(|it| it.balance);
+    assert_eq!(cluster.block_on(read), Ok(70));
 }
 
 #[test]
@@ -99,15 +91,23 @@ fn a_snapshot_for_a_new_member_leaves_the_log_for_an_older_program() {
 }
 
 #[test]
-fn under_hold_version_a_new_member_gets_the_log_and_one_warning() {
-    let log = OwnLog::default();
-    log.within(|| {
-        let mut cluster = filled(Settings::new().hold_version(0), 0);
-        let node = replace_disk(&mut cluster, 3);
-        assert_eq!(cluster.block_on(node.read(|sum| sum.0)), Ok(1));
-        assert!((1..=3).all(|id| cluster.handle(id).status().snapshot_index == 0));
-    });
-    assert_eq!(log.text().matches(WARNING).count(), 1);
+fn under_hold_version_a_new_member_gets_the_log_and_a_warning_if_it_may_differ() {
+    for (balance, warnings) in [(0, 0), (70, 1)] {
+        let log = OwnLog::default();
+        log.within(|| {
+            let held = Settings::new().hold_version(0);
+            let mut cluster = Cluster::with_settings(3, held, 0, |_| Account::<0>::default());
+            cluster.block_on(cluster.handle(1).execute(&1)).unwrap();
+            cluster.wipe(3);
+            cluster.restart_as(3, move |_| Account::<1> { balance });
+            let node = cluster.handle_as::<Account<1>>(3);
+            let read = node.read(|it| it.balance);
+            assert_eq!(cluster.block_on(read), Ok(balance + 1));
+            assert_eq!(node.status().snapshot_index, 0);
+            assert_eq!(cluster.handle(1).status().snapshot_index, 0);
+        });
+        assert_eq!(log.text().matches(WARNING).count(), warnings);
+    }
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn a_new_program_gets_the_snapshot_although_its_version_is_not_committed() {
 }
 
 /// A sum in a database, which outlives its process.
-struct Stored(Arc<Mutex<(u64, u64)>>);
+struct Stored(Arc<Mutex<(u64, u64)>>, Option<GroupId>);
 
 impl StateMachine for Stored {
     type Command = u64;
@@ -166,12 +166,21 @@ impl StateMachine for Stored {
     fn applied_index(&self) -> Option<u64> {
         Some(self.0.lock().unwrap().1)
     }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.1
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.1 = Some(cluster);
+        Ok(())
+    }
 }
 
 #[test]
 fn a_restart_restores_a_received_snapshot_that_has_no_command_yet() {
     let databases = [70, 0].map(|sum| Arc::new(Mutex::new((sum, 0))));
-    let open = move |id: u64| Stored(Arc::clone(&databases[id as usize - 1]));
+    let open = move |id: u64| Stored(Arc::clone(&databases[id as usize - 1]), None);
     let mut cluster = Cluster::new(1, open);
     cluster.join(2);
     cluster.delay_jobs(2, "apply", Duration::MAX);
@@ -189,7 +198,7 @@ fn a_restart_restores_a_received_snapshot_that_has_no_command_yet() {
 #[test]
 fn a_creator_that_restarts_with_an_empty_database_gets_its_data_back() {
     for has_second_snapshot in [false, true] {
-        let open = |sum| Stored(Arc::new(Mutex::new((sum, 0))));
+        let open = |sum| Stored(Arc::new(Mutex::new((sum, 0))), None);
         let mut cluster = Cluster::unstarted(1, Settings::new(), 0, move |_| open(0));
         let node = cluster.start(1, &Settings::new(), &[], (None, None), open(70));
         let node = node.unwrap();

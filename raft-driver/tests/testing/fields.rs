@@ -3,6 +3,7 @@
 use std::io;
 use std::marker::PhantomData;
 
+use raft_driver::GroupId;
 use raft_driver::server::{
     Alarm, Context, Frozen as _, InMemory, Settings, StateMachine, Streamed,
 };
@@ -260,7 +261,7 @@ fn a_field_that_is_dropped_on_purpose_raises_no_alarm_and_keeps_no_snapshot() {
 
 /// `Renamed` as a state on disk, which reads its snapshot only in `restore`.
 #[derive(Default)]
-struct OnDisk(Renamed, u64);
+struct OnDisk(Renamed, u64, Option<GroupId>);
 
 impl StateMachine for OnDisk {
     type Command = Set;
@@ -273,6 +274,15 @@ impl StateMachine for OnDisk {
 
     fn applied_index(&self) -> Option<u64> {
         Some(self.1)
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.2
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.2 = Some(cluster);
+        Ok(())
     }
 
     fn freeze(&self) -> Streamed {

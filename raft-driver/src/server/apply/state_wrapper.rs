@@ -147,15 +147,12 @@ impl<S: StateMachine> App for Typed<S> {
             self.state.set_owner(cluster).map_err(failed)?;
         }
 
-        let is_first = self.cluster.replace(cluster).is_none();
-        // If the owner is still `None`, the state has the default `set_owner`, which stores
-        // nothing. Warn about that once.
-        if is_first && self.state.applied_index().is_some() && self.state.owner().is_none() {
-            node_io::log!(
-                warn,
-                "the state is stored on its own and keeps no `owner`, so the node would not notice \
-                 the state of another cluster; implement `owner` and `set_owner`"
-            );
+        self.cluster = Some(cluster);
+        // The default `set_owner` stores nothing.
+        if self.state.applied_index().is_some() && self.state.owner().is_none() {
+            let why = "the state has an `applied_index` and keeps no `owner`, so the node would not \
+                       notice the state of another cluster; implement `owner` and `set_owner`";
+            return Err(Stop::State(why.into()));
         }
         Ok(())
     }

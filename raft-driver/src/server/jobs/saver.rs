@@ -22,7 +22,7 @@ use crate::server::prelude::*;
 use crate::server::report::error::{catch_panic, invalid_input};
 use crate::server::state::lossy;
 use crate::server::storage::backup::Backup;
-use crate::server::storage::{Storage, kept};
+use crate::server::storage::{Storage, first_state, kept};
 use crate::server::{Error, Stop};
 
 /// The cause of a snapshot's failure if the file is intact, and the state machine cannot load it.
@@ -59,6 +59,8 @@ pub(crate) enum Task {
     Digest(Hasher, LogIndex),
     /// Removes the snapshots up to this index, except the listed ones.
     Prune(LogIndex, Vec<Snapshot>),
+    /// Removes the first state, on which no log builds any more.
+    RemoveFirstState,
 }
 
 /// The worker of the save job. It holds the job's input and its output.
@@ -116,6 +118,8 @@ impl Saver {
             },
             Some(Task::Digest(hash, index)) => self.digested = Some((index, hash(&self.storage))),
             Some(Task::Prune(last, needed)) => self.prune(last, &needed),
+            // A file that cannot be removed now is removed after the next start.
+            Some(Task::RemoveFirstState) => drop(first_state::remove(&mut self.storage, None)),
             None => {}
         }
     }

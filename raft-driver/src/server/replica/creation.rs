@@ -4,8 +4,8 @@
 //! invites it, which makes it join. Any other member shows itself by its handshake or by its status
 //! summary. If none does, the node bootstraps a cluster as the only initial member would.
 //!
-//! The call ends with the cluster's first snapshot. From then on, neither a restart nor a new
-//! member depends on the state that the node was started with.
+//! The call ends with the cluster's first snapshot, so that the cluster can take new members and
+//! can replace a lost database.
 
 use std::mem;
 
@@ -134,7 +134,7 @@ impl Replica {
                     warn,
                     env,
                     "the new cluster has no snapshot, because `hold_version` is set; if it begins \
-                     with data, call `snapshot` before you restart it or add members"
+                     with data, call `snapshot` before you add members"
                 );
                 answer(&reply, ());
             }

@@ -11,6 +11,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::{LogIndex, MemberProgress};
 
+use super::first_state::statement::Statement;
 use super::peers::Peers;
 use crate::message::{COMMAND_HEADER_BYTES, DriverMessage};
 use crate::network::Link;
@@ -67,6 +68,8 @@ pub(super) struct Env {
     pub(super) peers: Peers,
     /// The format of the application's entries and snapshots.
     pub(super) format: Format,
+    /// The digest of the first state, if that is known and is compared.
+    pub(super) first_state: Option<Statement>,
     /// The mailbox and the published status, which the node's handles share.
     pub(super) shared: Arc<Shared>,
     pub(super) counters: Counters,
@@ -87,6 +90,9 @@ impl Env {
     pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, message: DriverMessage<'_>) {
         self.message.clear();
         message.write_to(&mut self.message);
+        if let Some(statement) = &self.first_state {
+            statement.append(message, &mut self.message);
+        }
         self.counters.sent_bytes += self.message.len() as u64;
         link.send(to, &self.message);
     }

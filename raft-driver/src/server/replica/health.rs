@@ -127,6 +127,10 @@ impl Replica {
             // in its place.
             self.store.is_window_full |= index <= raft.delivered();
         }
+        let own = self.membership.is_first_state_refused(env);
+        let stranded = self.outgoing.newcomers.stranded();
+        let stranded = stranded.chain(own.then_some(raft.node()));
+        alarms.extend(stranded.map(Alarm::FirstStateDiffers));
         if self.store.quota.is_exceeded() {
             alarms.push(Alarm::StateTooLarge);
         }

@@ -7,10 +7,11 @@
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::LogIndex;
 use raft_core::error::{Fault, FrameError, HandleError};
+use raft_core::{Identity, LogIndex};
 
 use super::closing::Closing;
+use super::first_state::statement::{self, Comparison};
 use super::proposals::{Proposal, Queued};
 use super::soundness::StopCheck;
 use super::{Replica, peers};
@@ -216,20 +217,54 @@ impl Replica {
             }
             // All other messages belong to discovery and admission.
             (message, _) => {
-                self.report.note_peer(now, from);
-                // `salt` keeps nodes with different backups from bootstrapping a cluster together.
-                let origin = &self.origin;
-                let message = origin.salt(message);
-                let send = &mut |to, response: DriverMessage<'_>| {
-                    env.send(link, to, origin.salt(response))
-                };
-                let newcomer =
-                    self.admission
-                        .handle_message(&mut self.machine, now, from, message, send)?;
-                if let (Some(newcomer), Some(raft)) = (newcomer, self.machine.raft_mut()) {
-                    self.membership
-                        .admit(env, raft, link, newcomer, &self.admission);
+                let first_states = statement::compare(env.first_state.as_ref(), message, bytes);
+                self.handle_admission(from, message, first_states, link)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles a message of discovery or admission, whose sender's first state compares with this
+    /// node's as `first_states` says.
+    fn handle_admission(
+        &mut self,
+        from: NodeId,
+        message: DriverMessage<'_>,
+        first_states: Comparison,
+        link: &mut dyn Link,
+    ) -> Result<(), Stop> {
+        let now = self.env.now;
+        self.report.note_peer(now, from);
+        match message {
+            // A cluster that is restored begins with its backup, and not with a first state.
+            DriverMessage::BlankToo { .. } if self.restoring().is_none() => {
+                if first_states == Comparison::Different {
+                    self.report.differing.insert(from);
+                    return Ok(());
                 }
+                self.report.differing.remove(&from);
+            }
+            DriverMessage::Newcomer { incarnation, .. } => {
+                let newcomer = Identity::new(from, incarnation);
+                self.outgoing.newcomers.note(newcomer, first_states);
+            }
+            _ => {}
+        }
+
+        // `salt` keeps nodes with different backups from bootstrapping a cluster together.
+        let (env, origin) = (&mut self.env, &self.origin);
+        let message = origin.salt(message);
+        let send = &mut |to, response: DriverMessage<'_>| env.send(link, to, origin.salt(response));
+        let newcomer =
+            self.admission
+                .handle_message(&mut self.machine, now, from, message, send)?;
+        if let (Some(newcomer), Some(raft)) = (newcomer, self.machine.raft_mut()) {
+            let is_initial = self.membership.is_bootstrapping(raft, &self.admission)
+                && self.admission.founders().contains(&from);
+            let newcomers = &mut self.outgoing.newcomers;
+            if newcomers.may_admit(env, raft, (from, first_states), is_initial) {
+                self.membership
+                    .admit(env, raft, link, newcomer, &self.admission);
             }
         }
         Ok(())

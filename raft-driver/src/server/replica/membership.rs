@@ -35,6 +35,8 @@ use crate::server::{Error, Event, Refusal, Waiting};
 const NOT_LISTED: u8 = 1;
 /// A reason in [`DriverMessage::Refused`]: the configuration cannot be changed to admit the node.
 const BLOCKED: u8 = 2;
+/// A reason in [`DriverMessage::Refused`]: the node has another first state, and gets no snapshot.
+pub(super) const OTHER_FIRST_STATE: u8 = 3;
 
 #[derive(Default)]
 pub(super) struct Membership {
@@ -346,8 +348,15 @@ impl Membership {
     pub(super) fn refusal(&self, env: &Env) -> Option<Waiting> {
         match self.refusal.filter(|(_, until)| env.now < *until)? {
             (NOT_LISTED, _) => Some(Waiting::NotAdded),
+            (OTHER_FIRST_STATE, _) => None,
             _ => Some(Waiting::AdmissionBlocked),
         }
+    }
+
+    /// Whether the leader has lately said that this node waits because of its first state.
+    pub(super) fn is_first_state_refused(&self, env: &Env) -> bool {
+        self.refusal
+            .is_some_and(|(reason, until)| reason == OTHER_FIRST_STATE && env.now < until)
     }
 
     /// Detects this node's removal, and resumes postponed changes and transfers. At the leader it

@@ -3,29 +3,38 @@
 //! A cluster may have begun with data that no command has written. The log lacks that data, so a
 //! newcomer gets a snapshot, which is made on demand. There are two exceptions:
 //!
-//! - While the cluster forms, its initial members get the log. Each has brought a state of its own,
-//!   and an empty state must not replace a filled one.
+//! - While the cluster forms, its initial members get the log. One whose [first
+//!   state](super::first_state) differs is not admitted, because an empty state must not replace a
+//!   filled one.
 //! - A program that has never needed a snapshot must keep running. So if the snapshot cannot be
-//!   made, or may be of too new a version, the newcomer gets the log, with a warning.
+//!   made, or may be of too new a version, the newcomer gets the log. If its first state differs,
+//!   it is *stranded* instead: it goes on waiting, and it and the leader raise an alarm.
 //!
 //! The protocol sends the entries in its log window without asking. So a node of a formed cluster
 //! cuts the first entry out of that window as soon as it has delivered it, which a leader does
 //! before it admits any node. A newcomer's request for the log then reaches
 //! [`Outgoing`](super::outgoing::Outgoing).
 //!
-//! The groups of a host always begin empty.
+//! A snapshot for each new member of each group would cost a host too much. There, a newcomer gets
+//! the log unless its first state may differ. Only such a newcomer makes the members cut the entry.
 
 use std::collections::BTreeMap;
 use std::mem;
 
 use clocks::Instant;
 use quorum::NodeId;
-use raft_core::LogIndex;
+use raft_core::{Identity, LogIndex};
 
 use super::Replica;
 use super::env::{Env, log};
+use super::first_state::statement::Comparison;
+use super::membership::OTHER_FIRST_STATE;
 use super::store::Store;
+use crate::admission::Admission;
+use crate::message::DriverMessage;
+use crate::network::Link;
 use crate::server::Machine;
+use crate::server::settings::INITIAL_MEMBERS_MAX;
 
 /// What a newcomer is to get.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,19 +48,66 @@ pub(super) enum Supply {
 struct Newcomer {
     /// When it first asked this node for the log.
     since: Instant,
-    /// Whether this node has warned that it sends the log.
-    has_warned: bool,
+    /// Whether this node has found that it cannot send a snapshot.
+    was_denied: bool,
 }
 
 /// The members that have asked this node for the log from its first entry.
 #[derive(Default)]
 pub(super) struct Newcomers {
     asking: BTreeMap<NodeId, Newcomer>,
+    /// How the first states of the nodes that have requested admission compare with this node's.
+    first_states: BTreeMap<NodeId, (Identity, Comparison)>,
+    /// Whether any of them was different or doubtful, since this node has started.
+    has_met_other_state: bool,
+    /// The stranded nodes, and until when each counts as such.
+    stranded: BTreeMap<NodeId, Instant>,
     /// The committed version of the state machine, or `None` if newcomers simply get the log.
     floor: Option<u8>,
 }
 
 impl Newcomers {
+    /// Records the first state of a node that requests admission. It is fixed for an incarnation.
+    pub(super) fn note(&mut self, newcomer: Identity, first_states: Comparison) {
+        self.has_met_other_state |= first_states.needs_snapshot();
+        self.first_states
+            .insert(newcomer.node, (newcomer, first_states));
+    }
+
+    /// How a member's first state compares with this node's, if that member has said so.
+    fn comparison(&self, raft: &Machine, node: NodeId) -> Option<Comparison> {
+        let (identity, comparison) = self.first_states.get(&node)?;
+        (raft.member(node)?.identity == *identity).then_some(*comparison)
+    }
+
+    /// At the leader: whether a node can be added without getting a log that does not fit its
+    /// state. `is_initial` says that it is an initial member of a cluster that still forms.
+    pub(super) fn may_admit(
+        &mut self,
+        env: &Env,
+        raft: &Machine,
+        (node, first_states): (NodeId, Comparison),
+        is_initial: bool,
+    ) -> bool {
+        if !is_initial {
+            return !first_states.needs_snapshot() || raft.base().index > LogIndex::ZERO;
+        }
+        let is_different = first_states == Comparison::Different;
+        if is_different {
+            self.strand(env, node);
+        }
+        !is_different
+    }
+
+    fn strand(&mut self, env: &Env, node: NodeId) {
+        let until = env.now.saturating_add(env.summary_age_max());
+        self.stranded.insert(node, until);
+    }
+
+    pub(super) fn stranded(&self) -> impl Iterator<Item = NodeId> {
+        self.stranded.keys().copied()
+    }
+
     /// Answers a member's request for the log from its first entry, which this node still has.
     pub(super) fn supply(
         &mut self,
@@ -63,10 +119,14 @@ impl Newcomers {
         let Some(floor) = self.floor else {
             return Supply::Log;
         };
+        let first_states = self.comparison(raft, to);
         let newcomer = self.asking.entry(to).or_insert(Newcomer {
             since: env.now,
-            has_warned: false,
+            was_denied: false,
         });
+        if env.is_hosted() && !first_states.is_some_and(Comparison::needs_snapshot) {
+            return first_states.map_or(Supply::Undecided, |_| Supply::Log);
+        }
 
         // A snapshot has this program's version, which a member need not support until it is
         // committed. A newcomer of release 7 or earlier does not report its version.
@@ -79,6 +139,10 @@ impl Newcomers {
         } else if !has_snapshot && store.has_just_failed(env) {
             "the snapshot has failed"
         } else if !is_older {
+            // The attempts between two failures do not end the alarm.
+            if !has_snapshot && self.stranded.contains_key(&to) {
+                self.strand(env, to);
+            }
             return Supply::Snapshot;
         } else if version.is_some() || has_waited {
             "its program may be too old to read a snapshot"
@@ -86,22 +150,57 @@ impl Newcomers {
             return Supply::Undecided;
         };
 
-        if !mem::replace(&mut newcomer.has_warned, true) {
-            log!(
+        let Some(first_states) = first_states else {
+            return Supply::Undecided;
+        };
+        let is_new = !mem::replace(&mut newcomer.was_denied, true);
+        match first_states {
+            Comparison::Different => {
+                if is_new {
+                    log!(warn, env, "node {to} gets no snapshot, because {why}");
+                }
+                self.strand(env, to);
+                return Supply::Undecided;
+            }
+            Comparison::Unchecked | Comparison::Doubtful if is_new => log!(
                 warn,
                 env,
-                "node {to} gets the whole log in place of a snapshot, because {why}; if the cluster \
-                 began with data that no command has written, that node lacks it, so remove the \
-                 cause and start it again with an empty directory and an empty state"
-            );
+                "node {to} gets the whole log in place of a snapshot, because {why}; its first \
+                 state cannot be compared, so if that is not the cluster's, remove the cause and \
+                 start it again with an empty directory and an empty state"
+            ),
+            Comparison::Equal | Comparison::Unchecked | Comparison::Doubtful => {}
         }
         Supply::Log
     }
 
     /// Forgets the members that have left, or have received their first entries.
-    pub(super) fn review(&mut self, raft: &Machine) {
-        self.asking
-            .retain(|node, _| raft.matched(*node) == Some(LogIndex::ZERO));
+    pub(super) fn review(&mut self, env: &Env, raft: &Machine) {
+        let is_new = |node: &NodeId| raft.matched(*node) == Some(LogIndex::ZERO);
+        self.asking.retain(|node, _| is_new(node));
+        self.first_states.retain(|node, _| is_new(node));
+        self.stranded.retain(|_, until| env.now < *until);
+    }
+
+    /// Tells the stranded nodes why they wait. It also invites the members that an earlier leader
+    /// has admitted, because only their request shows their first state.
+    pub(super) fn notify(
+        &self,
+        env: &mut Env,
+        raft: &Machine,
+        link: &mut dyn Link,
+        admission: &Admission<INITIAL_MEMBERS_MAX>,
+    ) {
+        let group = raft.group();
+        for node in self.stranded() {
+            let reason = OTHER_FIRST_STATE;
+            env.send(link, node, DriverMessage::Refused { group, reason });
+        }
+        for &node in self.asking.keys() {
+            if self.comparison(raft, node).is_none() {
+                env.send(link, node, admission.invitation(group, env.now));
+            }
+        }
     }
 }
 
@@ -111,12 +210,17 @@ impl Replica {
     pub(super) fn guard_first_entry(&mut self) {
         // Once the log has been dropped for a snapshot, every newcomer needs a snapshot anyway.
         let has_first_entry = self.store.index.start().index == LogIndex::ZERO;
-        let applies = has_first_entry && !self.env.is_hosted();
+        let is_formed = |raft: &&_| !self.membership.is_bootstrapping(*raft, &self.admission);
         let formed = self
             .machine
             .raft()
-            .filter(|raft| applies && !self.membership.is_bootstrapping(*raft, &self.admission));
-        self.outgoing.newcomers.floor = formed.map(|_| self.membership.roster.floor);
+            .filter(|_| has_first_entry)
+            .filter(is_formed);
+        let newcomers = &mut self.outgoing.newcomers;
+        newcomers.floor = formed.map(|_| self.membership.roster.floor);
+        if self.env.is_hosted() && !newcomers.has_met_other_state {
+            return;
+        }
 
         // A node that must not get the first entry has yet to find it in its window, and stop.
         let is_in_window = formed.is_some_and(|raft| raft.base().index == LogIndex::ZERO);

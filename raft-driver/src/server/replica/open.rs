@@ -25,6 +25,7 @@ use super::applying::Applying;
 use super::deadlines::Deadlines;
 use super::divergence::Divergence;
 use super::env::{Env, log};
+use super::first_state::{Access, FirstState};
 use super::incoming::Incoming;
 use super::membership::Membership;
 use super::origin::{self, Origin};
@@ -41,7 +42,7 @@ use crate::files::prepare_journal;
 use crate::files::snapshots::remove_leftovers;
 use crate::protocol::{Engine, Replay, Stored};
 use crate::server::apply::applier::{App, Format};
-use crate::server::channels::mailbox::{Mail, Shared};
+use crate::server::channels::mailbox::{CATALOG_NAME, Mail, Shared};
 use crate::server::format::roster::Roster;
 use crate::server::jobs::fetcher::Fetcher;
 use crate::server::jobs::journal::{Log, stored_bytes};
@@ -51,6 +52,7 @@ use crate::server::prelude::*;
 use crate::server::report::error::{catch_panic, invalid_data, invalid_input};
 use crate::server::settings::wrong;
 use crate::server::storage::Storage;
+use crate::server::storage::first_state;
 use crate::server::storage::index::{Index, Summary};
 use crate::server::storage::stream::{RecordAddress, Records};
 use crate::server::{Reason, Settings};
@@ -257,6 +259,7 @@ impl Replica {
         let mut state = StateRebuilder {
             app: parts.app,
             format,
+            is_compared: format.is_comparable,
             storage: storage.detach(),
             roster: Roster::default(),
             snapshot: None,
@@ -281,13 +284,28 @@ impl Replica {
 
         // Rebuild the state up to the start of the log window.
         remove_leftovers(&mut state.storage);
-        if !replayed.is_blank() {
-            let applied = state.load(&replayed.index)?;
+        let is_blank = replayed.is_blank();
+        let applied = (!is_blank).then(|| state.load(&replayed.index));
+        let applied = applied.transpose()?;
+        let is_importing = is_blank && seeds.first() == Some(&parts.id);
+        let group = replayed.shared.as_ref().and_then(|shared| shared.group());
+        let first = match parts.mode {
+            // A host makes the first state of its catalog from stored data.
+            _ if group == Some(CATALOG_NAME) => FirstState::default(),
+            // The backup takes the place of the first state.
+            StartMode::Restore(_) if is_importing => {
+                first_state::remove(&mut state.storage, None)?;
+                FirstState::default()
+            }
+            StartMode::Salvage => state.settle_first_state(Access::Read)?,
+            _ if is_blank => state.settle_first_state(Access::Replace)?,
+            _ => state.settle_first_state(Access::Adopt)?,
+        };
+        if let Some(applied) = applied {
             state.replay(&replayed, applied)?;
         }
 
         // Start the protocol: blank, as the first member of a new cluster, or from its journal.
-        let is_blank = replayed.is_blank();
         let base = replayed.records().snapshot().last.index;
         let recovered = replayed.recovered;
         let machine = match &parts.mode {
@@ -387,6 +405,7 @@ impl Replica {
                 settings: settings.clone(),
                 peers: Default::default(),
                 format,
+                first_state: first.statement,
                 shared: replayed.shared.unwrap_or_else(own_shared),
                 counters: Default::default(),
                 jobs: VecDeque::new(),
@@ -421,6 +440,7 @@ impl Replica {
             creation: Default::default(),
         };
 
+        replica.store.has_first_state = first.has_file;
         replica.store.defers_cuts = replayed.engine.lists_uncommitted;
         if let Some(text) = state.rescue {
             log!(warn, replica.env, "{text}");

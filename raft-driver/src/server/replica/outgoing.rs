@@ -128,7 +128,7 @@ impl Outgoing {
         if mem::replace(&mut self.term, raft.term()) != raft.term() {
             self.transfers.clear();
         }
-        self.newcomers.review(raft);
+        self.newcomers.review(env, raft);
 
         self.transfers.retain(|to, transfer| {
             let index = transfer.name.last.index;

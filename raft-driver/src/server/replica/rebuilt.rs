@@ -134,6 +134,8 @@ pub(super) fn final_roster(mut roster: Roster, raft: &Machine) -> Roster {
 pub(super) struct StateRebuilder {
     pub(super) app: Box<dyn App>,
     pub(super) format: Format,
+    /// Whether different digests prove that first states differ.
+    pub(super) is_compared: bool,
     pub(super) storage: Storage,
     pub(super) roster: Roster,
     /// The snapshot file that the state is based on, if there is one.

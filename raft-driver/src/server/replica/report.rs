@@ -75,6 +75,8 @@ pub(super) struct Report {
     view: View,
     /// When each other seed was last heard from, if ever.
     seeds: BTreeMap<NodeId, Option<Instant>>,
+    /// The nodes without a cluster whose last answer has shown another first state.
+    pub(super) differing: BTreeSet<NodeId>,
     /// The leader and its term, as last reported.
     leader: Option<(NodeId, u64)>,
     /// The voters and the learners, as last reported.
@@ -187,7 +189,13 @@ impl Replica {
             let limit = env.election_min.saturating_mul(4).max(SEED_SILENCE_MIN);
             let is_silent = |at: Option<Instant>| at.is_none_or(|at| env.since(at) > limit);
             let seeds = self.report.seeds.iter().filter(|(_, at)| is_silent(**at));
-            let silent = seeds.map(|(seed, _)| *seed).collect();
+            let silent: Vec<_> = seeds.map(|(seed, _)| *seed).collect();
+            let initial = self.admission.initial_members().iter().copied();
+            let differs = |node: &NodeId| self.report.differing.contains(node);
+            let peers = Vec::from_iter(initial.filter(differs).filter(|it| !silent.contains(it)));
+            if !peers.is_empty() {
+                return Some(Waiting::FirstStatesDiffer { peers });
+            }
             return Some(Waiting::Discovery { silent });
         };
 

@@ -91,6 +91,8 @@ pub(super) struct Store {
     backoff: Backoff,
     /// The index of the next cut, and when that cut stops waiting for followers.
     planned: Option<(LogIndex, Instant)>,
+    /// Whether the file of the first state has yet to be removed.
+    pub(super) has_first_state: bool,
     /// The snapshots that the last pruning has kept.
     pruned: Vec<Snapshot>,
     pub(super) quota: Quota,
@@ -146,6 +148,7 @@ impl Store {
             alarms: SnapshotAlarms::default(),
             backoff: Backoff::default(),
             planned: None,
+            has_first_state: false,
             pruned: Vec::new(),
             quota,
             applied_at_start,
@@ -482,6 +485,9 @@ impl Store {
         // A member that needs more log than that gets a snapshot instead.
         let needed = Some(needed.min(last)).filter(|first| retained(*first) <= retained_max);
         self.drop_until(needed.unwrap_or(last));
+        if self.index.start().index > LogIndex::ZERO && mem::take(&mut self.has_first_state) {
+            self.tasks.push_back(Task::RemoveFirstState);
+        }
 
         // Do not prune during a save, because the new file may have the index of the current one.
         if kept != self.pruned && matches!(self.saving, Saving::Idle) {

@@ -26,6 +26,9 @@ pub enum Alarm {
     /// that holds its newest entries in memory. If the entry is committed, the member gets a
     /// snapshot instead.
     WindowTooSmall(NodeId),
+    /// At this new member and at its leader: the member was started with another state than the one
+    /// on which the cluster's log builds, and gets no snapshot. It waits, and applies nothing.
+    FirstStateDiffers(NodeId),
     /// Peers cannot connect, now or after a restart, because of this node's address or
     /// certificates.
     Network(NetworkAlarm),
@@ -53,11 +56,12 @@ pub enum Alarm {
 
 impl Alarm {
     /// The labels of the metric `raft_alarm`.
-    pub(crate) const NAMES: [&str; 8] = [
+    pub(crate) const NAMES: [&str; 9] = [
         "apply_stalled",
         "state_too_large",
         "states_differ",
         "window_too_small",
+        "first_state_differs",
         "field_ignored",
         "snapshot_not_saved",
         "snapshot_unreadable",
@@ -71,11 +75,12 @@ impl Alarm {
             Alarm::StateTooLarge => Self::NAMES[1],
             Alarm::StatesDiffer => Self::NAMES[2],
             Alarm::WindowTooSmall(_) => Self::NAMES[3],
+            Alarm::FirstStateDiffers(_) => Self::NAMES[4],
             Alarm::Network(alarm) => alarm.name(),
-            Alarm::FieldIgnored => Self::NAMES[4],
-            Alarm::SnapshotNotSaved => Self::NAMES[5],
-            Alarm::SnapshotUnreadable => Self::NAMES[6],
-            Alarm::SnapshotLossy => Self::NAMES[7],
+            Alarm::FieldIgnored => Self::NAMES[5],
+            Alarm::SnapshotNotSaved => Self::NAMES[6],
+            Alarm::SnapshotUnreadable => Self::NAMES[7],
+            Alarm::SnapshotLossy => Self::NAMES[8],
         }
     }
 
@@ -95,6 +100,7 @@ impl Alarm {
             | Alarm::StateTooLarge
             | Alarm::StatesDiffer
             | Alarm::WindowTooSmall(_)
+            | Alarm::FirstStateDiffers(_)
             | Alarm::Network(_) => true,
             Alarm::FieldIgnored
             | Alarm::SnapshotNotSaved
@@ -124,6 +130,12 @@ impl fmt::Display for Alarm {
                 f,
                 "the log has an entry that is too long for node {node}; restart that node with \
                  the `window_bytes` and `command_bytes_max` that it had"
+            ),
+            Alarm::FirstStateDiffers(node) => write!(
+                f,
+                "node {node} has another first state than the cluster, and gets no snapshot; start \
+                 it with an empty directory and the cluster's first state, or if the cluster has \
+                 formed, call `snapshot` at the leader"
             ),
             Alarm::Network(alarm) => alarm.fmt(f),
             Alarm::FieldIgnored => f.write_str(

@@ -122,6 +122,12 @@ pub enum Waiting {
         /// The listed peers from which nothing has arrived lately.
         silent: Vec<NodeId>,
     },
+    /// It is an initial member, and no cluster is created, because the initial members were started
+    /// with different states.
+    FirstStatesDiffer {
+        /// The initial members whose state is not this node's.
+        peers: Vec<NodeId>,
+    },
     /// The cluster was created, and not all initial members are voters yet.
     Bootstrap,
     /// It has found the cluster, and is not a member yet.
@@ -209,6 +215,13 @@ impl fmt::Display for Waiting {
                     list(silent)
                 )
             }
+            Waiting::FirstStatesDiffer { peers } => write!(
+                f,
+                "no cluster is created, because nodes {} have another first state than this one; \
+                 restart the initial members with the same state, or use `create_cluster` to begin \
+                 with the data of one",
+                list(peers)
+            ),
             Waiting::Bootstrap => {
                 f.write_str("the new cluster waits until all its initial members have joined")
             }

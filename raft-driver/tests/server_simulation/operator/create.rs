@@ -49,10 +49,6 @@ impl Operator {
         }
         world.coverage.add("created late", 1);
 
-        // The snapshot has the data now, so a state in memory may begin empty at a restart.
-        if !world.oracle.is_on_disk {
-            world.oracle.history().disks.remove(&1);
-        }
         self.add_others(world, 1);
         self.changed_until = self.quiet_at;
     }

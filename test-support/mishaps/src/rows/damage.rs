@@ -164,7 +164,12 @@ fn await_snapshot(cluster: &Cluster<'_>) -> Result<()> {
         return Ok(());
     }
     cluster.write_ballast("the node has a snapshot file", 0, || {
-        Ok(image(cell, node)?.has(SNAPSHOT_HEADER))
+        let mut files = image(cell, node)?;
+        // A driver's first state has the same header.
+        files
+            .0
+            .retain(|name, _| !name.to_string_lossy().contains("first-state-"));
+        Ok(files.has(SNAPSHOT_HEADER))
     })
 }
 

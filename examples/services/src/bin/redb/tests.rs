@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
+use raft_driver::GroupId;
 use raft_driver::server::{Builder, Context, StateMachine, Streamed};
 use redb::ReadableTable as _;
 
@@ -73,6 +74,14 @@ impl StateMachine for Single {
 
     fn applied_index(&self) -> Option<u64> {
         self.0.applied_index()
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.0.owner()
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.0.set_owner(cluster)
     }
 
     fn sync(&mut self) -> io::Result<()> {

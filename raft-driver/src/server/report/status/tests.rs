@@ -81,6 +81,7 @@ fn an_alarm_raises_only_its_own_metric() {
         (Alarm::StateTooLarge, "state_too_large"),
         (Alarm::StatesDiffer, "states_differ"),
         (Alarm::WindowTooSmall(OWN), "window_too_small"),
+        (Alarm::FirstStateDiffers(OWN), "first_state_differs"),
         (
             Alarm::Network(NetworkAlarm::CertificateExpired),
             "certificate_expired",
@@ -98,7 +99,7 @@ fn an_alarm_raises_only_its_own_metric() {
             .filter(|line| line.starts_with("raft_alarm"))
             .partition(|line| line.ends_with(" 1"));
         assert_eq!(raised, [format!("raft_alarm{{alarm=\"{label}\"}} 1")]);
-        assert_eq!(others.len(), 12);
+        assert_eq!(others.len(), 13);
     }
 }
 
