@@ -318,6 +318,20 @@ fn a_damaged_copy_is_never_restored_and_an_equal_state_repairs_it() {
     }
 }
 
+#[test]
+fn a_first_state_that_would_come_back_changed_is_not_restored() {
+    type Nested = BTreeMap<String, Option<Option<u8>>>;
+    let nested = |value| Queue {
+        added: Nested::from([("a".into(), Some(value))]),
+        ..queue(&[])
+    };
+    let mut cluster = Cluster::new(1, move |_| nested(None));
+    cluster.restart(1);
+    cluster.kill(1);
+    let started = cluster.start(1, &Settings::new(), &[], (None, None), nested(Some(1)));
+    assert_says(started.unwrap_err(), "has only the digest");
+}
+
 /// A database that loses all its commands at a restart.
 struct Database<const KEEPS_OWNER: bool> {
     /// The sum and the applied index.

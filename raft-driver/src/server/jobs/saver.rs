@@ -19,13 +19,14 @@ use crate::server::apply::digest::Hashes;
 use crate::server::calls::call::{Reply, answer};
 use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
-use crate::server::report::error::{catch_panic, invalid_input};
+use crate::server::report::error::{catch_panic, invalid_data, invalid_input};
 use crate::server::state::lossy;
 use crate::server::storage::backup::Backup;
 use crate::server::storage::{Storage, first_state, kept};
 use crate::server::{Error, Stop};
 
-/// The cause of a snapshot's failure if the file is intact, and the state machine cannot load it.
+/// The cause of a snapshot's failure if the file is intact, and the state machine cannot load it
+/// as it was.
 #[derive(Debug)]
 pub(crate) struct Unreadable(io::Error);
 
@@ -74,8 +75,6 @@ pub(crate) struct Saver {
     pub(crate) saved: Option<io::Result<Snapshot>>,
     /// The result of [`Task::Digest`].
     pub(crate) digested: Option<(LogIndex, io::Result<Hashes>)>,
-    /// Where the state of the last task has a `Some` that is read back as `None`, if it has one.
-    pub(crate) nil_some: Option<String>,
 }
 
 impl Saver {
@@ -87,7 +86,6 @@ impl Saver {
             task: None,
             saved: None,
             digested: None,
-            nil_some: None,
         }
     }
 
@@ -97,10 +95,6 @@ impl Saver {
     }
 
     pub(crate) fn run(&mut self) {
-        self.nil_some = lossy::watch(self.read_back_bytes_max, || self.run_task());
-    }
-
-    fn run_task(&mut self) {
         match self.task.take() {
             Some(Task::Snapshot(export, roster, last, need)) => {
                 let save = || self.save(export, &roster, last);
@@ -147,23 +141,45 @@ impl Saver {
         roster: &Roster,
         last: EntryId,
     ) -> io::Result<Snapshot> {
-        let mut writer = Writer::new(SAVED);
-        let checksum = export(last, roster, &mut writer.stream(&mut self.storage))?;
-        let size = writer.size();
-        writer.finish(&mut self.storage, CHECKED)?;
+        let name = unchanged(self.read_back_bytes_max, || {
+            let mut writer = Writer::new(SAVED);
+            let checksum = export(last, roster, &mut writer.stream(&mut self.storage))?;
+            let size = writer.size();
+            writer.finish(&mut self.storage, CHECKED)?;
 
-        check_blocks(&self.storage, CHECKED)?;
-        if size <= self.read_back_bytes_max {
-            self.read_back(&self.storage, CHECKED)?;
-        }
-
-        let name = Snapshot {
-            last,
-            size,
-            checksum,
-        };
+            check_blocks(&self.storage, CHECKED)?;
+            if size <= self.read_back_bytes_max {
+                self.read_back(&self.storage, CHECKED)?;
+            }
+            Ok(Snapshot {
+                last,
+                size,
+                checksum,
+            })
+        })?;
         file::publish(&mut self.storage, CHECKED, &file_of(&name))?;
         Ok(name)
+    }
+
+    /// Writes a [first state](first_state) to `file`, and reads it back. No log is dropped for it,
+    /// so it gets its name before the check, which saves two syncs. After a failure the caller
+    /// replaces the file.
+    pub(crate) fn save_first_state(&mut self, export: Export, file: &str) -> io::Result<()> {
+        unchanged(self.read_back_bytes_max, || {
+            let mut writer = Writer::new(SAVED);
+            let roster = Roster::default();
+            export(
+                EntryId::ZERO,
+                &roster,
+                &mut writer.stream(&mut self.storage),
+            )?;
+            let size = writer.size();
+            writer.finish(&mut self.storage, file)?;
+            if size <= self.read_back_bytes_max {
+                self.read_back(&self.storage, file)?;
+            }
+            Ok(())
+        })
     }
 
     /// Checks that the state machine can load a file.
@@ -193,14 +209,24 @@ impl Saver {
             export(EntryId::ZERO, &roster, &mut writer.stream(&mut storage))?;
             writer.finish(&mut storage, &unchecked)?;
             check_blocks(&storage, &unchecked)?;
-            self.read_back(&storage, &unchecked)?;
-            Ok(file::publish(&mut storage, &unchecked, file)?)
+            self.read_back(&storage, &unchecked)
         };
-        let written = write();
+        // A backup is read back whatever its size is.
+        let written = unchanged(u64::MAX, write)
+            .and_then(|()| Ok(file::publish(&mut storage, &unchecked, file)?));
         // A failure may have left either temporary file behind.
         let _ = storage.remove(&temporary);
         let _ = storage.remove(&unchecked);
         written
+    }
+}
+
+/// Calls `write`, which writes a state and reads it back. Fails if that state would come back
+/// changed.
+fn unchanged<T>(bytes_max: u64, write: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    match lossy::watch(bytes_max, write) {
+        (Ok(_), Some(change)) => Err(io::Error::other(Unreadable(invalid_data(change)))),
+        (result, _) => result,
     }
 }
 

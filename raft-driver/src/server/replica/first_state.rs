@@ -20,6 +20,7 @@ use super::rebuilt::StateRebuilder;
 use crate::server::Reason;
 use crate::server::apply::applier::{Content, Extent};
 use crate::server::apply::digest::Hashes;
+use crate::server::jobs::saver::Saver;
 use crate::server::prelude::*;
 use crate::server::report::error::catch_panic;
 use crate::server::storage::first_state::{self as file, Label};
@@ -152,7 +153,9 @@ impl StateRebuilder {
     fn store_first_state(&mut self, own: Label) -> io::Result<()> {
         if self.app.applied_index().is_none() {
             let export = self.app.freeze(Content::Full)?;
-            let stored = catch_panic(|| Ok(own.store_copy(&mut self.storage, export)));
+            let mut saver = Saver::new(self.storage.clone(), self.format);
+            saver.read_back_bytes_max = self.read_back_bytes_max;
+            let stored = catch_panic(|| Ok(saver.save_first_state(export, &own.file())));
             let Err(error) = stored.unwrap_or_else(|stop| Err(stop.into())) else {
                 return Ok(());
             };

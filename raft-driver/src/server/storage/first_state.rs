@@ -7,14 +7,10 @@
 
 use std::io::{self, ErrorKind};
 
-use node_io::snapshot::Writer;
 use node_io::{Directory as _, file};
-use raft_core::EntryId;
 
 use super::Storage;
 use crate::files::snapshots::SAVED;
-use crate::server::apply::applier::Export;
-use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
 
 const PREFIX: &str = "first-state-";
@@ -64,17 +60,6 @@ impl Label {
             Err(error) if error.kind() == ErrorKind::Unsupported => Err(error),
             read => Ok(read.is_ok()),
         }
-    }
-
-    /// Durably writes the file with a copy of a frozen state.
-    pub(crate) fn store_copy(self, storage: &mut Storage, export: Export) -> io::Result<()> {
-        let mut writer = Writer::new(SAVED);
-        export(
-            EntryId::ZERO,
-            &Roster::default(),
-            &mut writer.stream(storage),
-        )?;
-        Ok(writer.finish(storage, &self.file())?)
     }
 
     /// Durably writes the file without a copy.
