@@ -23,7 +23,7 @@ use std::mem;
 
 use clocks::Instant;
 use quorum::NodeId;
-use raft_core::{Identity, LogIndex};
+use raft_core::{Identity, LogIndex, Standing};
 
 use super::Replica;
 use super::env::{Env, log};
@@ -74,10 +74,15 @@ impl Newcomers {
             .insert(newcomer.node, (newcomer, first_states));
     }
 
-    /// How a member's first state compares with this node's, if that member has said so.
+    /// How a member's first state compares with this node's, or `None` if it has yet to say so.
     fn comparison(&self, raft: &Machine, node: NodeId) -> Option<Comparison> {
+        let member = raft.member(node)?;
+        // A voter has had the first entry before, and no longer requests admission.
+        if member.standing != Standing::Learner {
+            return Some(Comparison::Unchecked);
+        }
         let (identity, comparison) = self.first_states.get(&node)?;
-        (raft.member(node)?.identity == *identity).then_some(*comparison)
+        (member.identity == *identity).then_some(*comparison)
     }
 
     /// At the leader: whether a node can be added without getting a log that does not fit its
