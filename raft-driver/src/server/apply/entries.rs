@@ -181,8 +181,8 @@ impl<'a> Run<'a, '_> {
     }
 
     /// The fast path for commands that were proposed together. Applies the next commands while they
-    /// have no key, are of this program's version, and have the same term and clocks as the one just
-    /// applied. For such commands, [`step`](Self::step) would change only the index.
+    /// have no key, are of this program's version, and have the same term and clocks as the one
+    /// just applied. For such commands, [`step`](Self::step) would change only the index.
     fn apply_alike<S: StateMachine>(
         &mut self,
         state: &mut S,

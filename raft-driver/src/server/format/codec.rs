@@ -5,8 +5,8 @@
 //!
 //! - A struct ignores the fields that it does not have. [`decoder`] finds them.
 //! - An enum reads a variant that it does not have as its `#[serde(other)]`. [`variant`] finds it.
-//! - Tagged, untagged and flattened types do both out of the decoder's sight. [`hidden`] finds that.
-//! - Different values have the same bytes, such as `Some(None)` and `None`. Their [`shape`] differs.
+//! - Tagged, untagged and flattened types do both unseen by the decoder. [`hidden`] finds that.
+//! - Two values can have the same bytes, such as `Some(None)` and `None`. Their [`shape`] differs.
 //!
 //! serde presents a `Vec<u8>` as a sequence of numbers, which is slow and half as long again. So
 //! [`encode_command`] writes such a sequence as a byte string where the type cannot tell the

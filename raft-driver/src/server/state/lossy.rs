@@ -1,9 +1,9 @@
 //! Tells whether a state would come back changed from its snapshot.
 //!
-//! The node reads a new snapshot back, so the [`Shape`] of the state that it has written is compared
-//! with that of the state that it reads. It does not read back a `Streamed` snapshot, whose code
-//! may write its parts with `Frozen::write`. So a value that is [fragile](Shape::is_fragile) is
-//! also read back in memory, as soon as it is written.
+//! The node reads a new snapshot back, so the [`Shape`] of the state that it has written is
+//! compared with that of the state that it reads. It does not read back a `Streamed` snapshot,
+//! whose code may write its parts with `Frozen::write`. So a value that is
+//! [fragile](Shape::is_fragile) is also read back in memory, as soon as it is written.
 //!
 //! The application's own code calls `Frozen`, which has no way to return a shape. So the shapes are
 //! left with the thread, during [`watch`].

@@ -49,20 +49,27 @@ impl Entry {
 
     /// The bytes with this entry `times` times in its map.
     fn repeated(&self, bytes: &[u8], times: u32) -> Vec<u8> {
-        let mut edited = bytes[..self.header.start].to_vec();
+        let mut edited = slice(bytes, 0..self.header.start).to_vec();
         edited.push(0xdf);
         edited.extend((self.count - 1).saturating_add(times).to_be_bytes());
-        edited.extend(&bytes[self.header.end..self.key.start]);
-        (0..times).for_each(|_| edited.extend(&bytes[self.whole()]));
-        edited.extend(&bytes[self.value.end..]);
+        edited.extend(slice(bytes, self.header.end..self.key.start));
+        (0..times).for_each(|_| edited.extend(slice(bytes, self.whole())));
+        edited.extend(slice(bytes, self.value.end..bytes.len()));
         edited
     }
 
     /// The bytes with a text as this entry's value that names no variant.
     fn renamed(&self, bytes: &[u8]) -> Vec<u8> {
-        let (before, after) = (&bytes[..self.value.start], &bytes[self.value.end..]);
+        let (before, after) = (
+            slice(bytes, 0..self.value.start),
+            slice(bytes, self.value.end..bytes.len()),
+        );
         [before, b"\xa1\0", after].concat()
     }
+}
+
+fn slice(bytes: &[u8], range: Range<usize>) -> &[u8] {
+    bytes.get(range).unwrap_or_default()
 }
 
 /// Reads an encoded value without its type.
@@ -142,7 +149,7 @@ fn census<'a>(
 ) -> BTreeMap<&'a [u8], usize> {
     let mut counts = BTreeMap::new();
     for entry in entries {
-        *counts.entry(&bytes[part(entry)]).or_default() += 1;
+        *counts.entry(slice(bytes, part(entry))).or_default() += 1;
     }
     counts
 }
@@ -151,7 +158,9 @@ fn census<'a>(
 fn histogram(bytes: &[u8]) -> [usize; 256] {
     let mut counts = [0; 256];
     for byte in bytes {
-        counts[usize::from(*byte)] += 1;
+        if let Some(count) = counts.get_mut(usize::from(*byte)) {
+            *count += 1;
+        }
     }
     counts
 }
@@ -183,19 +192,20 @@ pub(super) fn ignored(
     let mut suspects = 0;
     let mut cleared_until = 0;
     for entry in &entries {
-        let key = &stored[entry.key.clone()];
+        let key = slice(stored, entry.key.clone());
         let Some(name) = text_in(key).filter(|_| entry.key.start >= cleared_until) else {
             continue;
         };
-        if kept_entries.contains_key(&stored[entry.whole()]) {
+        if kept_entries.contains_key(slice(stored, entry.whole())) {
             continue;
-        } else if kept_keys.get(key) < keys.get(key) {
+        }
+        if kept_keys.get(key) < keys.get(key) {
             if is_same(entry.repeated(stored, 2)) && is_same(entry.repeated(stored, 0)) {
                 return Some(Field::new(owner, name));
             }
             // If the field is dropped on purpose, so is all that it contains.
             cleared_until = entry.value.end;
-        } else if writer == Writer::Later && text_in(&stored[entry.value.clone()]).is_some() {
+        } else if writer == Writer::Later && text_in(slice(stored, entry.value.clone())).is_some() {
             if is_same(entry.renamed(stored)) {
                 return Some(Field::variant(owner));
             }
