@@ -4,7 +4,8 @@
 //!
 //! Pipelined requests are handled in batches. The connection waits for one *barrier*, which fetches
 //! the writes that other nodes have acknowledged. It then executes all requests that it has
-//! received, waits for one sync of the journal, and sends all replies.
+//! received, and waits for one sync of the journal. If they have changed a key, it waits for a
+//! second barrier, which takes the copies to the other owners. Then it sends all replies.
 
 use core::time::Duration;
 use std::io;
@@ -49,6 +50,8 @@ struct Batch {
     outcomes: Vec<Outcome>,
     /// The approximate size of the replies so far.
     reply_bytes: usize,
+    /// Whether a request has changed a key on this node.
+    has_written: bool,
     /// When this batch began to wait for its barrier. Each batch does so once.
     arrived: Option<std::time::Instant>,
 }
@@ -91,25 +94,31 @@ impl Batch {
     fn run(&mut self, server: &Server, request: Request<'_>) {
         let node = &mut server.node.borrow_mut();
         let first = self.outcomes.len();
+        let changes = node.changes();
         self.shapes.push(command::run(
             node,
             &server.peers,
             request,
             &mut self.outcomes,
         ));
+        self.has_written |= node.changes() > changes;
         self.reply_bytes += self.outcomes[first..]
             .iter()
             .map(Outcome::bytes)
             .sum::<usize>();
     }
 
-    /// Waits for the answers of other nodes and for the local sync, and then appends the replies to
-    /// `output`. The batch is empty afterwards.
+    /// Waits for the answers of other nodes, for the local sync and for the copies, and then appends
+    /// the replies to `output`. The batch is empty afterwards.
     async fn finish(&mut self, server: &Server, protocol: &mut Protocol, output: &mut Vec<u8>) {
         // Send the forwarded operations before waiting for their answers.
         server.release();
         let mut answers = collect(&mut self.outcomes).await.into_iter();
         server.synced().await;
+        let has_written = core::mem::take(&mut self.has_written);
+        if let Some(arrived) = self.arrived.filter(|_| has_written) {
+            server.barrier(arrived).await;
+        }
 
         for shape in self.shapes.drain(..) {
             // `HELLO` switches the protocol for its own reply, and for all later ones.

@@ -98,8 +98,8 @@ pub enum Message<'a> {
     Position(u64),
     /// The sender has sent all records that the receiver lacked under this roster.
     CaughtUp(View),
-    /// Asks for the copies of all writes that the receiver has acknowledged, for the barrier with
-    /// this number.
+    /// Asks for the copies of the receiver's durable writes, for the barrier with this number. It
+    /// is sent after the copies of the sender's.
     Flush(u64),
     /// Answers the `Flush` with this number. It is sent after the requested copies.
     Flushed(u64),

@@ -3,8 +3,8 @@
 //!
 //! The path of a write: [`client`] reads it, and [`command`] splits it into operations. The
 //! [`node`] has [`value`] update the key's CRDT, puts the new state into the [`store`] and the
-//! [`storage`], and answers when the journal is synced. Then [`peers`] sends the change to the
-//! other owners in the [`roster`]. [`repair`] recovers the changes that are lost on the way.
+//! [`storage`]. When the journal is synced, [`peers`] sends the change to the other owners in the
+//! [`roster`], and then the client is answered. [`repair`] recovers the changes that are lost on the way.
 //!
 //! # Terms
 //!
@@ -19,8 +19,8 @@
 //! - A *residue* is the node's own slot of a set or counter that it no longer owns. The *floor* is
 //!   the lower bound for the sequence numbers of its new changes. See [`slots`] for both.
 //! - A batch of the journal is *sealed* once a later batch is durable. See [`node`].
-//! - A *barrier* is one round trip to all peers, which fetches the writes that they have
-//!   acknowledged.
+//! - A *barrier* is one round trip to all peers, which fetches their writes and delivers those of
+//!   this node.
 //! - The *repair* is anti-entropy with one peer. The *sweep* is the garbage collection of strays
 //!   and tombstones.
 

@@ -77,10 +77,12 @@ pub struct Node<D = Folder> {
     pub storage: Storage<D>,
     /// The state of each connected peer.
     pub links: BTreeMap<Id, Link>,
-    /// Makes requests wait for the writes that other nodes have acknowledged.
+    /// Makes requests wait for the writes of other nodes, and writes for their own copies.
     pub barrier: Barrier,
     /// The placement of keys, derived from the roster in `meta`.
     owners: Owners,
+    /// How often this node has changed a key since it started.
+    changes: u64,
     /// Whether a change of this node is not durable yet.
     is_dirty: bool,
     /// Whether the last batch holds a change of this node, which one more batch must seal.
@@ -132,6 +134,7 @@ impl<D: Directory> Node<D> {
             links: BTreeMap::new(),
             barrier: Barrier::new(Duration::from_secs(1)),
             owners,
+            changes: 0,
             is_dirty: false,
             is_unsealed: false,
             has_position: false,

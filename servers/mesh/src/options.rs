@@ -38,8 +38,9 @@ pub struct Options {
     /// The --peer-listen of any node of the mesh, for the first start.
     #[arg(long, value_name = "HOST:PORT")]
     pub join: Option<String>,
-    /// How long requests wait for the writes that another node has acknowledged. With 0 they do not
-    /// wait, and a client has to keep to one node to read its own writes.
+    /// How long requests wait for another node, to fetch its writes or to give it theirs. With 0
+    /// they do not wait: a write is acknowledged when one node has it, and a client has to keep to
+    /// one node to read its own writes.
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 1000, value_parser = milliseconds)]
     pub peer_wait: u32,
     /// A file whose first line is the password that clients have to give.

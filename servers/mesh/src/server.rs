@@ -126,7 +126,7 @@ impl Server {
         }
     }
 
-    /// Returns when the writes that other nodes have acknowledged by now have arrived.
+    /// Returns when this node and its peers have exchanged the writes that are durable by now.
     pub async fn barrier(&self, arrived: Instant) {
         let barrier = self.node.borrow_mut().barrier.request();
         if barrier > 0 {

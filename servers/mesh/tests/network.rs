@@ -1,6 +1,7 @@
 //! A mesh without sockets or files, in which a test decides what is delivered, synced and lost.
 
 mod cases;
+mod copies;
 mod identity;
 mod progress;
 mod reconnection;
@@ -259,8 +260,8 @@ impl Network {
         self.run(Duration::from_secs(8));
     }
 
-    /// Does what a node does for a client, and calls `wait` as long as that waits. Returns `None`
-    /// if the answer is lost.
+    /// Does what a node does for a client, up to the sync, and calls `wait` as long as that waits.
+    /// Returns `None` if the answer is lost.
     fn try_ask(
         &mut self,
         name: u8,
@@ -288,7 +289,7 @@ impl Network {
         Some(answer)
     }
 
-    /// The copies of a write are still with its node when this returns.
+    /// Unless a write is forwarded, its copies are still with its node when this returns.
     fn ask(&mut self, name: u8, key: &str, operation: Operation<'_>) -> String {
         let wait = |network: &mut Self| {
             if !network.exchange() {

@@ -374,3 +374,18 @@ fn the_demonstration_loses_nothing_and_shows_the_conflicts() {
         "{text}"
     );
 }
+
+#[tokio::test]
+async fn an_acknowledged_write_outlasts_its_node() {
+    // On a loaded machine a peer may be slow without being stalled.
+    let options = ["--peer-wait", "60000"];
+    let started = Cluster::start_with(Path::new(PROGRAM), 3, &options).await;
+    let mut cluster = started.unwrap();
+    for round in 1..=3 {
+        talk(&cluster, 0, &format!("INCR count -> :{round}")).await;
+        cluster.kill(0).await.unwrap();
+        talk(&cluster, 1, &format!("GET count -> {round}")).await;
+        cluster.restart(0).await.unwrap();
+        cluster.wait_until_caught_up().await.unwrap();
+    }
+}

@@ -1,10 +1,14 @@
-//! The read barrier, which lets a client read its own writes at any node. `Server::barrier` waits
-//! for one before each batch of requests, and `Node::advance` drives it.
+//! The barrier: one round trip to all peers, which carries the copies of writes in both directions.
+//! `Server::barrier` waits for one, and `Node::advance` drives it.
 //!
-//! A write is acknowledged before its copies arrive. So before a node executes requests, it sends
-//! `Flush` to each peer. The peer answers with a marker, `Flushed`, which follows the copies of all
-//! writes that it has acknowledged. Once the markers have arrived, so have those writes: a read
-//! sees them, and a write replaces them. All requests that have arrived share one such *barrier*.
+//! A node sends `Flush` to each peer, after the copies of its own durable writes. The peer answers
+//! with a marker, `Flushed`, after the copies of its durable writes. So once the markers have
+//! arrived, the peers have this node's writes, and this node has theirs. All requests that wait at
+//! one time share a barrier.
+//!
+//! A write waits for a barrier between its sync and its reply, so that it outlasts its node. Every
+//! request also waits for one before it is executed, because a peer may have acknowledged writes
+//! without waiting for this node. A read then sees them, and a write replaces them.
 //!
 //! The writes that a peer acknowledged before the connection began arrive with its first round of
 //! anti-entropy, the *repair*. So a barrier also waits for the end of that round. If this wait
@@ -12,8 +16,8 @@
 //! requests can still be forwarded to it.
 //!
 //! A peer that does not answer in time is *stalled*, and no barrier waits for it until it has
-//! answered. So the timeout only decides whether two writes count as concurrent, never which of
-//! them survives.
+//! answered. So the timeout decides how many copies an acknowledged write has, and whether two
+//! writes count as concurrent, but never which of them survives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +52,7 @@ pub struct Barrier {
     last_call: Instant,
 }
 
-/// One peer's progress in answering this node's barriers.
+/// The progress of the barriers between this node and one peer.
 #[derive(Debug, Default)]
 pub(super) struct Flush {
     /// The latest barrier that was sent to the peer.
@@ -60,6 +64,8 @@ pub(super) struct Flush {
     pub(super) complete: u64,
     /// The keys whose deltas could not be applied, and whose whole states have not arrived yet.
     wanted: BTreeSet<Vec<u8>>,
+    /// The peer's own latest barrier, while this node has not answered it.
+    unanswered: Option<u64>,
     /// Whether a barrier timed out on the peer, and is still not complete.
     pub(super) is_stalled: bool,
     /// Whether the peer's first repair has ended, or has outlasted a barrier.
@@ -137,7 +143,7 @@ impl Barrier {
                 // A stalled peer has yet to complete an older barrier.
                 if !link.flush.is_stalled {
                     link.flush.asked = self.issued;
-                    link.send_now(&Message::Flush(self.issued));
+                    link.send_after_durable(&Message::Flush(self.issued));
                 }
             }
         }
@@ -145,6 +151,17 @@ impl Barrier {
 }
 
 impl Flush {
+    /// Notes that the peer asks for the marker of its `barrier`.
+    pub(super) fn handle_flush(&mut self, barrier: u64) {
+        self.unanswered = Some(barrier);
+    }
+
+    /// Returns the peer's barrier that may be answered now. The marker tells the peer that its
+    /// writes are here, so it waits for the whole states that replace deltas.
+    pub(super) fn poll_marker(&mut self) -> Option<u64> {
+        self.unanswered.take_if(|_| self.wanted.is_empty())
+    }
+
     /// Handles the peer's marker for `barrier`.
     pub(super) fn handle_flushed(&mut self, barrier: u64) {
         self.answered = barrier.min(self.asked);

@@ -6,7 +6,8 @@
 //!
 //! - Records, and the messages that refer to them, keep their order. They are in `staged` until the
 //!   next sync, in `held` until the sync that seals their batch, and then in the outbox.
-//! - Answers to the peer's requests are in `answers` for one sync.
+//! - Answers to the peer's requests are in `answers` for one sync. An answer to a write is in
+//!   `write_answers` for that sync, and then in `copying` for a barrier.
 //! - All other frames go to the outbox at once. On a congested link, the frames of the failure
 //!   detector overtake the outbox.
 //!
@@ -17,7 +18,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use replication_core::{Duration, Instant, Member};
 
-use super::barrier::Flush;
+use super::barrier::{Barrier, Flush};
 use crate::frame::{Message, Status};
 use crate::repair::Repair;
 use crate::roster::{Roster, View};
@@ -60,7 +61,7 @@ pub struct Link {
     pub(super) status: Option<Status>,
     /// The roster under which the peer has sent all records that this node lacked.
     pub(super) caught_up: Option<View>,
-    /// The peer's progress in answering this node's barriers.
+    /// The progress of the barriers in both directions.
     pub(super) flush: Flush,
     /// The peer's forwarded requests, oldest first: the barrier that each waits for, and its frame.
     pub(super) requests: VecDeque<(u64, Vec<u8>)>,
@@ -73,8 +74,12 @@ pub struct Link {
     held: Vec<u8>,
     /// Answers to the peer's requests, which wait for one sync.
     answers: Vec<u8>,
-    /// Whether a frame in `staged` is worth a sync of its own, because a node waits for it. No node
-    /// waits for the copies of writes.
+    /// Answers to the peer's writes, which wait for one sync, and then for a barrier.
+    write_answers: Vec<u8>,
+    /// Answers to durable writes, oldest first, with the barrier that carries their copies.
+    copying: VecDeque<(u64, Vec<u8>)>,
+    /// Whether a frame in `staged` is worth a sync of its own, because a node waits for it. The copies
+    /// of writes do not count, because a barrier follows them.
     is_staged_awaited: bool,
     /// Whether a node waits for a frame in `held`.
     is_held_awaited: bool,
@@ -148,20 +153,32 @@ impl Link {
         message.write(&mut self.answers);
     }
 
+    /// Sends a message when all changes so far are durable, and have reached the other owners.
+    pub(super) fn send_write_answer(&mut self, message: &Message<'_>) {
+        message.write(&mut self.write_answers);
+    }
+
     /// Sends a message after all records so far, when all changes so far are sealed.
     pub(super) fn send(&mut self, message: &Message<'_>) {
         message.write(&mut self.staged);
         self.is_staged_awaited = true;
     }
 
-    /// Sends a message after the copies of all writes that were acknowledged so far.
-    pub(super) fn send_after_acknowledged(&mut self, message: &Message<'_>) {
-        // An acknowledged write is durable, so its copy has already left `staged`.
+    /// Sends a message after the copies of all writes that are durable by now.
+    pub(super) fn send_after_durable(&mut self, message: &Message<'_>) {
+        // The copy of a durable write has already left `staged`.
         self.is_held_awaited = !self.held.is_empty();
         if self.is_held_awaited {
             message.write(&mut self.held);
         } else {
             self.send_now(message);
+        }
+    }
+
+    /// Answers the peer's barrier, if that is due.
+    pub(super) fn send_marker(&mut self) {
+        if let Some(barrier) = self.flush.poll_marker() {
+            self.send_after_durable(&Message::Flushed(barrier));
         }
     }
 
@@ -233,7 +250,12 @@ impl Link {
 
     /// Handles a sync of the journal: moves `held` to the outbox, and `staged` to `held`. The
     /// synced batch has a `position` if it holds a change of this node.
-    pub(super) fn handle_synced(&mut self, position: Option<u64>) {
+    pub(super) fn handle_synced(&mut self, position: Option<u64>, barrier: &mut Barrier) {
+        if !self.write_answers.is_empty() {
+            let answers = core::mem::take(&mut self.write_answers);
+            self.copying.push_back((barrier.request(), answers));
+        }
+
         // This batch seals the previous one.
         self.outbox.append(&mut self.held);
 
@@ -251,6 +273,15 @@ impl Link {
     /// Moves the answers to the outbox. All changes of this node must be durable.
     pub(super) fn release_answers(&mut self) {
         self.outbox.append(&mut self.answers);
+    }
+
+    /// Moves the answers to writes whose barrier has passed to the outbox.
+    pub(super) fn release_write_answers(&mut self, barrier: &Barrier) {
+        let has_passed = |(number, _): &&(u64, Vec<u8>)| barrier.has_passed(*number);
+        let count = self.copying.iter().take_while(has_passed).count();
+        for (_, answers) in self.copying.drain(..count) {
+            self.outbox.extend(answers);
+        }
     }
 
     /// Moves the records to the outbox. All changes of this node must be sealed.

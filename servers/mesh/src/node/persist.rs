@@ -22,6 +22,12 @@ impl<D: Directory> Node<D> {
         self.is_dirty || self.failure.is_some()
     }
 
+    /// How often this node has changed a key since it started. If an operation raises this number,
+    /// its answer must wait for a sync, and then for a [barrier](Self::barrier).
+    pub fn changes(&self) -> u64 {
+        self.changes
+    }
+
     /// Whether copies of writes wait for one more [`sync`](Self::sync).
     pub fn is_unsealed(&self) -> bool {
         self.is_unsealed
@@ -58,8 +64,13 @@ impl<D: Directory> Node<D> {
     /// Moves the frames that need no further sync to the outboxes: answers if all changes of this
     /// node are durable, and records if those changes are also sealed.
     pub fn release(&mut self) {
-        if !self.is_dirty() {
-            for link in self.links.values_mut() {
+        if self.failure.is_some() {
+            return;
+        }
+
+        for link in self.links.values_mut() {
+            link.release_write_answers(&self.barrier);
+            if !self.is_dirty {
                 link.release_answers();
                 if !self.is_unsealed {
                     link.release_all();
@@ -100,7 +111,7 @@ impl<D: Directory> Node<D> {
         // this node.
         self.is_unsealed = core::mem::take(&mut self.is_dirty);
         for link in self.links.values_mut() {
-            link.handle_synced(position);
+            link.handle_synced(position, &mut self.barrier);
         }
         self.release();
         Ok(())
@@ -114,6 +125,7 @@ impl<D: Directory> Node<D> {
         }
 
         self.is_dirty = true;
+        self.changes += 1;
         let owners = self.owners.of(hash);
         for (peer, link) in &mut self.links {
             if owners.contains(peer.member()) {

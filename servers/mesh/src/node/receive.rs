@@ -142,12 +142,18 @@ impl<D: Directory> Node<D> {
                 link.caught_up = Some(view);
                 link.flush.handle_caught_up();
             }
-            Message::Flush(barrier) => self
-                .link(from)
-                .send_after_acknowledged(&Message::Flushed(barrier)),
+            Message::Flush(barrier) => {
+                let link = self.link(from);
+                link.flush.handle_flush(barrier);
+                link.send_marker();
+            }
             Message::Flushed(barrier) => self.link(from).flush.handle_flushed(barrier),
             Message::Want(key) => self.on_want(from, key),
-            Message::Whole(key) => self.link(from).flush.handle_whole(key.0),
+            Message::Whole(key) => {
+                let link = self.link(from);
+                link.flush.handle_whole(key.0);
+                link.send_marker();
+            }
             Message::Confirm(round, view) => self.on_confirm(from, round, view),
             Message::Prepare(round, view, records) => {
                 self.on_prepare(from, round, view, records.0)?

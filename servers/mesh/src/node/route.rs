@@ -33,7 +33,8 @@ const READ_BYTES_GUESS: usize = 16 << 10;
 /// The answer to an operation, or the channel on which another node's answer will arrive.
 #[derive(Debug)]
 pub enum Outcome {
-    /// The local answer. Send it only when the node is [synced](Node::is_dirty).
+    /// The local answer. Send it only when the node is [synced](Node::is_dirty), and a
+    /// [change](Node::changes) only after a further barrier.
     Here(Answer),
     /// A forwarded write. If the sender is dropped, the other node was lost, and the write may have
     /// taken effect.
@@ -271,6 +272,7 @@ impl<D: Directory> Node<D> {
         }
 
         let (_, frame) = link.requests.pop_front()?;
+        let changes = self.changes;
         let answer = match decode_own_message(&frame)? {
             Message::Forward(number, key, operation) => {
                 Message::Answer(number, self.perform_here(Key::of(key.0), key.0, &operation))
@@ -278,7 +280,12 @@ impl<D: Directory> Node<D> {
             Message::Scan(number, scan) => Message::Answer(number, self.scan_here(&scan)),
             _ => return None,
         };
-        self.links.get_mut(&peer)?.send_answer(&answer);
+        let link = self.links.get_mut(&peer)?;
+        if self.changes == changes {
+            link.send_answer(&answer);
+        } else {
+            link.send_write_answer(&answer);
+        }
         Some(())
     }
 
