@@ -276,13 +276,18 @@ impl<D: Directory> Node<D> {
         self.is_current && self.meta.settled == self.view().members
     }
 
-    /// Whether this node is in sync with `peer`: their last comparison found no difference, the
-    /// peer has sent all records that this node lacked, and no strays are left to hand over.
+    /// Whether this node is in sync with `peer`: each has received the records that it lacked, and
+    /// no strays are left to hand over. Writes in flight do not count.
     ///
-    /// The comparison alone is not enough. It can end before the peer's first repair does, and
-    /// until then this node forwards its requests.
+    /// A comparison without a difference is not enough. It can end before the peer's first repair
+    /// does, and until then this node forwards its requests.
     pub fn is_in_sync_with(&self, peer: Id) -> bool {
-        let is_in_sync = |link: &Link| link.repair.is_in_sync && link.has_sent_all(self.view());
+        let is_in_sync = |link: &Link| {
+            // A node with a full disk discards what it receives, and is not current.
+            let keeps_up = self.is_current && link.status.is_some_and(|status| status.is_current);
+            let has_ours = link.repair.is_in_sync || (link.repair.is_delivered && keeps_up);
+            has_ours && link.has_sent_all(self.view())
+        };
         self.links.get(&peer).is_some_and(is_in_sync) && !self.is_handing_over()
     }
 

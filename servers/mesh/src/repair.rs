@@ -40,6 +40,9 @@ pub struct Repair {
     pub asked: Option<Instant>,
     /// Whether the last comparison found no difference.
     pub is_in_sync: bool,
+    /// Whether the peer has received the whole first round. From then on it gets a copy of each
+    /// write, although writes in flight can make every comparison find a difference.
+    pub is_delivered: bool,
     /// The number of completed rounds on this connection under the current roster.
     pub rounds: u32,
     phase: Phase,
@@ -88,6 +91,8 @@ impl Repair {
         self.phase = Phase::Walking;
         self.differing = segments;
         self.is_in_sync = segments == 0;
+        // This comparison was sent after the records of the earlier rounds.
+        self.is_delivered = self.rounds > 0;
         self.asked = None;
         self.next = now.saturating_add(ROUND_INTERVAL);
     }

@@ -7,6 +7,7 @@ use replication_core::Duration;
 
 use super::cases::keys;
 use super::{Network, set};
+use crate::node::id;
 
 #[test]
 fn full_batches_of_writes_do_not_starve_the_repair() {
@@ -49,4 +50,28 @@ fn a_flapping_peer_does_not_restart_the_sweep() {
         }
     }
     panic!("the tombstone is still there");
+}
+
+#[test]
+fn nodes_get_in_sync_under_steady_writes() {
+    let mut network = Network::of(2);
+    network.sever(1, 2);
+    network.ask(1, "missed", set("value"));
+    network.dial(1, 2);
+    assert!(!network.node(1).is_in_sync_with(id(2)));
+    // Each node always has a write that has not left it, so no comparison finds them equal.
+    for round in 0..400 {
+        network.elapsed = network.elapsed.saturating_add(Duration::from_millis(20));
+        for (from, to) in [(1, 2), (2, 1)] {
+            let key = format!("busy{from}");
+            let value = round.to_string();
+            network.node(from).perform(key.as_bytes(), set(&value));
+            network.sync(from);
+            network.deliver(from, to, usize::MAX);
+        }
+    }
+    for (name, peer) in [(1, id(2)), (2, id(1))] {
+        assert!(!network.node(name).links[&peer].repair.is_in_sync);
+        assert!(network.node(name).is_in_sync_with(peer));
+    }
 }
