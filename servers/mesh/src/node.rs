@@ -20,6 +20,7 @@ mod barrier;
 mod hello;
 mod link;
 mod persist;
+mod rank;
 mod receive;
 mod route;
 mod sweep;

@@ -1,13 +1,8 @@
 //! Routing: this node executes an operation if it has the key, and otherwise forwards it.
 //!
-//! The reachable nodes are ranked by how likely they are to have the latest state of the key. If
-//! the chosen node is lost, a read is routed again. A write is not, because it may have taken
-//! effect.
-//!
-//! A node is *new* until it has first caught up with all members, and may lack its keys until then.
-//! Its *settled* set holds the members that it has caught up with. It is *current* if it has also
-//! caught up since it last started or was cut off. The [crate documentation](crate#terms) defines
-//! owner, barrier and repair.
+//! The module `rank` chooses the node. If that node is lost, a read is routed again. A write is
+//! not, because it may have taken effect. The [crate documentation](crate#terms) defines owner,
+//! barrier and repair.
 //!
 //! `command` calls `Node::perform` and `Node::scan` for clients. This module also executes the
 //! requests that peers have forwarded.
@@ -19,7 +14,7 @@ use node_io::Directory;
 use replication_core::{Duration, Instant, MemberSet};
 use tokio::sync::oneshot;
 
-use super::{Link, Node, decode_own_message};
+use super::{Node, decode_own_message};
 use crate::frame::{Bytes, Message};
 use crate::roster::{COPIES, Id};
 use crate::scan::{Items, Scan};
@@ -76,21 +71,6 @@ pub(super) struct Pending {
     read: Option<Vec<u8>>,
 }
 
-/// How well a node can answer for a key, from best to worst.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Rank {
-    /// An owner that has caught up.
-    Current,
-    /// An owner that has had the key, but may have missed writes.
-    Behind,
-    /// A node that has caught up once. It may be a former owner that still has the key.
-    Established,
-    /// A node of any of the ranks above that is slow to answer. Only a new node waits for it.
-    Slow,
-    /// A new node that owns the key.
-    New,
-}
-
 impl Forwards {
     pub(super) fn new(last_number: u64) -> Self {
         Self {
@@ -120,12 +100,12 @@ impl<D: Directory> Node<D> {
     /// have acknowledged if the client has waited for the [`barrier`](Self::barrier).
     pub fn perform(&mut self, key: &[u8], operation: Operation<'_>) -> Outcome {
         let hash = Key::of(key);
-        let node = match self.route(hash, self.view().known) {
-            Some(node) if node == self.id => {
+        let node = match self.target(hash, &operation) {
+            Ok(node) if node == self.id => {
                 return Outcome::Here(self.perform_here(hash, key, &operation));
             }
-            Some(node) => node,
-            None => return Outcome::Here(removed()),
+            Ok(node) => node,
+            Err(why) => return Outcome::Here(Answer::Error(why.into())),
         };
 
         let (client, receiver) = oneshot::channel();
@@ -252,12 +232,12 @@ impl<D: Directory> Node<D> {
             };
 
             let hash = Key::of(key.0);
-            match self.route(hash, self.view().known) {
-                Some(node) if node == self.id => {
+            match self.target(hash, &operation) {
+                Ok(node) if node == self.id => {
                     _ = client.send(self.perform_here(hash, key.0, &operation))
                 }
-                Some(node) => self.forward(node, (hash, key.0), operation, client),
-                None => _ = client.send(removed()),
+                Ok(node) => self.forward(node, (hash, key.0), operation, client),
+                Err(why) => _ = client.send(Answer::Error(why.into())),
             }
         }
     }
@@ -319,16 +299,12 @@ impl<D: Directory> Node<D> {
         answer
     }
 
-    /// Whether this node has yet to catch up for the first time.
-    fn is_new(&self) -> bool {
-        self.meta.settled.is_empty()
-    }
-
     /// Runs this node's part of a scan. It lists the keys for which it is the best of the asked
     /// nodes.
     fn scan_here(&self, scan: &Scan<'_>) -> Answer {
         scan.run(&self.store, |hash| {
-            self.route(hash, scan.asked) == Some(self.id)
+            let route = self.route(hash, scan.asked);
+            route.is_some_and(|route| route.node == self.id)
         })
     }
 
@@ -365,90 +341,4 @@ impl<D: Directory> Node<D> {
             .insert(number, Pending { node, client, read });
     }
 
-    /// Returns the members that `node` has caught up with, and whether it is current. `node` must
-    /// be this node or a peer whose link is open.
-    fn progress_of(&self, node: Id) -> (MemberSet, bool) {
-        match self.links.get(&node).and_then(|link| link.status) {
-            Some(status) => (status.settled, status.is_current),
-            // This node has no link to itself.
-            None => (self.meta.settled, self.is_current),
-        }
-    }
-
-    /// Returns the best of the reachable `candidates` for the key with this `hash`, by [`Rank`].
-    ///
-    /// If no owner is reachable, the result is this node, which then keeps a write until it can
-    /// hand it over. A removed node returns `None` instead.
-    fn route(&self, hash: Key, candidates: MemberSet) -> Option<Id> {
-        let owners = self.owners.of(hash);
-        let me = self.id.member();
-        // The common case: this node is an up-to-date owner.
-        if self.is_caught_up() && owners.contains(me) {
-            return Some(self.id);
-        }
-
-        let is_responsive = |node: Id| node == self.id || self.reaches(node);
-        // A new node cannot answer reads itself, so it also considers slow peers.
-        let is_worth_waiting_for =
-            |node: &Id| self.is_new() && self.links.get(node).is_some_and(Link::is_open);
-        let is_reachable = |node: &Id| {
-            candidates.contains(node.member())
-                && (is_responsive(*node) || is_worth_waiting_for(node))
-        };
-
-        // The best node so far with its rank, and whether any usable node owns the key.
-        let mut best = None;
-        let mut has_owner = false;
-        for node in self.owners.in_order(hash).filter(is_reachable) {
-            let (settled, is_current) = self.progress_of(node);
-            let member = node.member();
-            let is_owner = owners.contains(member);
-            // After a change of the roster, an owner is only sure to have the key if it also owned
-            // it among the members that it last caught up with.
-            let has_key = is_owner
-                && (settled == self.view().members
-                    || self.owners.among(hash, settled).contains(member));
-            let is_new = settled.is_empty();
-            let rank = if !is_responsive(node) {
-                if is_new {
-                    continue;
-                }
-                Rank::Slow
-            } else if has_key && is_current {
-                Rank::Current
-            } else if has_key {
-                Rank::Behind
-            } else if !is_new {
-                Rank::Established
-            } else if is_owner {
-                Rank::New
-            } else {
-                continue;
-            };
-
-            has_owner |= is_owner;
-            // On a tie, this node prefers itself only if it has the key. Otherwise the first node
-            // in the key's order wins. All nodes must make that same choice, because a node that is
-            // not an owner gets no copies of the writes that others take.
-            let is_better = |(best_rank, _)| {
-                rank < best_rank || (rank == best_rank && has_key && node == self.id)
-            };
-            if best.is_none_or(is_better) {
-                best = Some((rank, node));
-            }
-        }
-
-        if has_owner {
-            best.map(|(_, node)| node)
-        } else {
-            self.view().members.contains(me).then_some(self.id)
-        }
-    }
-}
-
-/// The answer of a removed node that reaches no owner of the key.
-fn removed() -> Answer {
-    Answer::Error(
-        "TRYAGAIN this node is removed and reaches no owner of the key; use another node".into(),
-    )
 }

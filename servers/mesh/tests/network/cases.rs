@@ -117,8 +117,42 @@ fn former_owners_drop_their_copies_and_show_no_deleted_values() {
     assert!(network.node(1).store.live() < 100);
     keys(100).for_each(|key| assert_eq!(network.ask(1, &key, Delete), "1"));
     network.calm();
-    network.cut(&[1]);
     keys(100).for_each(|key| assert_eq!(network.ask(1, &key, Exists), "0"));
+    assert_eq!(network.node(1).store.live(), 0);
+}
+
+/// Checks that node 1 finds each key or refuses, and returns how often it has refused.
+fn count_refused_keys(network: &mut Network) -> usize {
+    let is_refused = |key: &String| {
+        let answers = [Get, Delete].map(|operation| network.ask(1, key, operation));
+        let is_refused = answers.iter().all(|it| it.starts_with("TRYAGAIN"));
+        assert!(is_refused || answers == ["value", "1"], "{answers:?}");
+        assert_eq!(network.ask(1, key, set("new")), "OK");
+        is_refused
+    };
+    keys(40).filter(is_refused).count()
+}
+
+#[test]
+fn a_node_that_reaches_no_owner_does_not_call_a_key_absent() {
+    let changes: [fn(&mut Network); 3] = [
+        |_| {},
+        // The only reachable owner of some keys is a new node, which has not received them.
+        |network| network.join(6, 6, 1),
+        // Node 1 itself becomes an owner of keys that it has not received.
+        |network| network.node(1).remove(id(2)).unwrap(),
+    ];
+    for change in changes {
+        let mut network = Network::of(5);
+        keys(40).for_each(|key| _ = network.ask(1, &key, set("value")));
+        network.calm();
+        let foreign = 40 - network.node(1).store.live();
+        network.cut(&[1, 6]);
+        change(&mut network);
+        network.calm();
+        assert!(foreign > 0);
+        assert_eq!(count_refused_keys(&mut network), foreign);
+    }
 }
 
 #[test]
