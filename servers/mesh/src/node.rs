@@ -95,6 +95,8 @@ pub struct Node<D = Folder> {
     is_current: bool,
     /// While the disk is full, when to check for free space next.
     next_disk_check: Option<Instant>,
+    /// While the members refuse this node, the node whose expulsion it has missed.
+    missed_expulsion: Option<Id>,
     /// Why the node must stop.
     failure: Option<String>,
     /// The SWIM failure detector.
@@ -140,6 +142,7 @@ impl<D: Directory> Node<D> {
             is_unsealed: false,
             has_position: false,
             next_disk_check: None,
+            missed_expulsion: None,
             failure: None,
             swim: Box::new(Swim::new(Instant::ZERO, id.number(), [], config, random(1))),
             // Request numbers start at random, so that a late answer to an earlier run of the
@@ -222,6 +225,7 @@ impl<D: Directory> Node<D> {
         lost.into_iter().for_each(|peer| self.disconnect(peer));
 
         self.watch_disk(now);
+        self.update_admission();
         self.update_progress();
         self.barrier.advance(now, &mut self.links);
         self.advance_forwards(now);

@@ -270,7 +270,11 @@ async fn handshake(
     // The hello carries the roster, which must be durable before a peer learns it.
     server.synced().await;
     let hello = server.node.borrow().hello(to);
-    let link = dial(dialer, address, &hello).await?;
+    let link = dial(dialer, address, &hello).await.inspect_err(|closed| {
+        if let Closed::RefusedByPeer(why) = closed {
+            server.node.borrow_mut().handle_refusal(why);
+        }
+    })?;
     match check_hello(server, &link).await {
         Ok(_) => Ok(link),
         Err(refusal) => {

@@ -72,12 +72,18 @@ fn check_expulsions(mesh: &Roster, (node, roster): (Id, &Roster)) -> Result<(), 
     };
     match mesh.0.iter().find(is_missed_expulsion) {
         Some((expelled, _)) if !mesh.0.contains_key(&node) => Err(Refusal::new(format!(
-            "node {node} has joined without knowing that node {expelled} is expelled, so it may \
-             hold deleted keys; if this lasts, start it with a new --id, an empty directory and \
-             --join"
+            "{}, so it may hold deleted keys; if this lasts, start it with a new --id, an empty \
+             directory and --join",
+            missed_expulsion(node, *expelled)
         ))),
         Some(_) | None => Ok(()),
     }
+}
+
+/// How the refusal of [`check_expulsions`] begins. A handshake carries a refusal only as text, so
+/// the refused node knows it by these words, and they must not change.
+fn missed_expulsion(node: Id, expelled: Id) -> String {
+    format!("node {node} has joined without knowing that node {expelled} is expelled")
 }
 
 /// Shortens a peer's text and blanks its control characters, so that it is safe to log.
@@ -111,7 +117,10 @@ impl<D: Directory> Node<D> {
                 to,
                 roster,
             }) if roster.0.contains_key(&from) => (from, to, roster),
-            Frame::Message(Message::Refused(why)) => return Err(Refusal::new(sanitize(why))),
+            Frame::Message(Message::Refused(why)) => {
+                self.handle_refusal(why);
+                return Err(Refusal::new(sanitize(why)));
+            }
             Frame::Message(Message::Expelled(why)) => {
                 self.failure = Some(sanitize(why));
                 return Err(Refusal::new(sanitize(why)));
@@ -122,12 +131,41 @@ impl<D: Directory> Node<D> {
         self.check_addressee(from, to, &roster)?;
         self.check_sender(from, &roster)?;
         check_expulsions(&self.meta.roster, (from, &roster))?;
-        check_expulsions(&roster, (self.id, &self.meta.roster))?;
+        check_expulsions(&roster, (self.id, &self.meta.roster))
+            .inspect_err(|refusal| self.handle_refusal(&refusal.why))?;
 
         // The merged roster may show that this node is expelled.
         self.on_roster(&roster);
         self.failure()
             .map_or(Ok(from), |why| Err(Refusal::new(why)))
+    }
+
+    /// Notes why a connection was refused. If this node has missed an expulsion, its writes may
+    /// never reach the mesh, so it serves no keys until a member accepts it.
+    pub fn handle_refusal(&mut self, why: &str) {
+        let is_named = |expelled: &Id| why.contains(&missed_expulsion(self.id, *expelled));
+        self.missed_expulsion = Id::all().find(is_named).or(self.missed_expulsion);
+        self.update_admission();
+    }
+
+    /// Forgets a missed expulsion once a member is connected. Neither the expelled node counts, nor
+    /// a new one, which may have joined there too.
+    pub(super) fn update_admission(&mut self) {
+        self.missed_expulsion.take_if(|expelled| {
+            let mut others = self.links.iter().filter(|(peer, _)| *peer != expelled);
+            others.any(|(_, link)| link.status.is_some_and(|status| !status.settled.is_empty()))
+        });
+    }
+
+    /// Fails with the reply for clients while the members refuse this node.
+    pub(super) fn check_admitted(&self) -> Result<(), &'static str> {
+        match self.missed_expulsion {
+            None => Ok(()),
+            Some(_) => Err(
+                "TRYAGAIN the mesh refuses this node, which may have joined through an expelled \
+                 one; use another node, and if this lasts, replace this one",
+            ),
+        }
     }
 
     /// Adopts the cluster id of a peer whose hello was accepted, if this node has none yet.

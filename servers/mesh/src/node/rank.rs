@@ -47,6 +47,7 @@ impl<D: Directory> Node<D> {
     /// Returns the node that executes `operation` on the key with this `hash`, or else the reply
     /// for the client.
     pub(super) fn target(&self, hash: Key, operation: &Operation<'_>) -> Result<Id, &'static str> {
+        self.check_admitted()?;
         let route = self.route(hash, self.view().known).ok_or(REMOVED)?;
         if route.is_stand_in && !operation.may_grow() {
             return Err(NO_OWNER);

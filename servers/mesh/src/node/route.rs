@@ -271,6 +271,9 @@ impl<D: Directory> Node<D> {
 
     /// Executes an operation on this node's own records.
     fn perform_here(&mut self, hash: Key, key: &[u8], operation: &Operation<'_>) -> Answer {
+        if let Err(why) = self.check_admitted() {
+            return Answer::Error(why.into());
+        }
         if self.storage.is_full() && operation.may_grow() {
             let id = self.id;
             return Answer::Error(format!(

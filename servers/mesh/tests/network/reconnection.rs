@@ -50,6 +50,23 @@ fn a_node_that_joined_at_an_expelled_node_revives_no_collected_key() {
 }
 
 #[test]
+fn a_node_that_joined_at_an_expelled_node_serves_no_key_and_keeps_running() {
+    for (dialer, other) in [(4, 1), (1, 4)] {
+        let mut network = with_a_node_that_joined_behind_a_cut();
+        network.greet(dialer, other).unwrap_err();
+        // At first it is still connected to the expelled node.
+        for _ in 0..2 {
+            for operation in [Get, set("stranded")] {
+                let answer = network.ask(4, "k0", operation);
+                assert!(answer.starts_with("TRYAGAIN the mesh refuses"), "{answer}");
+            }
+            network.calm();
+        }
+        assert_eq!(failure(&mut network, 4), "");
+    }
+}
+
+#[test]
 fn a_node_that_joined_at_an_expelled_node_is_refused_when_dialled() {
     let mut network = with_a_node_that_joined_behind_a_cut();
     // As when node 1 is started with the address of node 4 as its `--join`.
@@ -68,9 +85,11 @@ fn a_node_that_joins_at_a_member_that_has_not_heard_of_an_expulsion_is_admitted(
     network.node(1).remove(id(3)).unwrap();
     network.join(4, 4, 2);
     assert!(!network.greet(4, 1).unwrap_err().is_final);
+    assert!(network.ask(4, "key", set("early")).starts_with("TRYAGAIN"));
     network.cut(&[]);
     network.calm();
     assert!(network.node(4).is_caught_up());
+    assert_eq!(network.ask(4, "key", set("late")), "OK");
     assert_eq!(network.node(1).links.len(), 2);
 }
 
