@@ -40,6 +40,9 @@ pub struct Backup {
     /// The backup file, which must not exist yet.
     #[arg(long, value_name = "FILE")]
     to: PathBuf,
+    /// Save what the reachable nodes have, although two nodes, or one of two, are away.
+    #[arg(long)]
+    partial: bool,
 }
 
 /// The arguments of `mesh restore`.
@@ -70,8 +73,8 @@ fn locate(path: &Path) -> anyhow::Result<(Folder, &str)> {
 /// Copies all keys of a running mesh into a file. Returns a summary for the user.
 ///
 /// # Errors
-/// The file exists already or cannot be written, or the mesh cannot be read. No backup file is
-/// created then.
+/// The file exists already or cannot be written, the mesh cannot be read, or too many nodes are
+/// away. No backup file is created then.
 pub async fn save(options: Backup) -> anyhow::Result<String> {
     let shown = options.to.display();
     ensure!(
@@ -90,7 +93,8 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
     // The file gets its final name only when it is complete.
     let temporary = format!("{name}.{}.part", std::process::id());
     let mut writer = Writer::new(&temporary);
-    let copied = copy(&mut node, |bytes| Ok(writer.write(&mut folder, bytes)?)).await;
+    let write = |bytes: &[u8]| Ok(writer.write(&mut folder, bytes)?);
+    let copied = copy(&mut node, &options, write).await;
     let copied = copied.and_then(|copied| Ok(writer.finish(&mut folder, name).map(|()| copied)?));
     let (count, missing) = copied
         .inspect_err(|_| drop(folder.remove(&temporary)))
@@ -109,6 +113,7 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
 /// keys, and the ids of the nodes that were unreachable or suspected at some point.
 async fn copy(
     node: &mut Connection<impl AsyncRead + AsyncWrite + Unpin>,
+    options: &Backup,
     mut write: impl FnMut(&[u8]) -> anyhow::Result<()>,
 ) -> anyhow::Result<(usize, BTreeSet<String>)> {
     write(MAGIC)?;
@@ -127,7 +132,9 @@ async fn copy(
             .filter_map(|line| line.split(' ').next());
         missing.extend(away.map(String::from));
 
-        let (next, records) = node.call(&[b"MESH.DUMP", &cursor], join_copies).await??;
+        let mut dump: Vec<&[u8]> = vec![b"MESH.DUMP", &cursor];
+        dump.extend(options.partial.then_some(&b"PARTIAL"[..]));
+        let (next, records) = node.call(&dump, join_copies).await??;
         let mut last = None;
         for record in records
             .iter()

@@ -169,11 +169,7 @@ impl<'a> Call<'a> {
                 return Ok(ReplyShape::AllOk(count / 2));
             }
             (b"SCAN", 1..) => return self.scan(count),
-            (b"MESH.DUMP", 1) => {
-                return self
-                    .scan_step(COUNT_MAX, Items::Records)
-                    .map(ReplyShape::Records);
-            }
+            (b"MESH.DUMP", 1 | 2) => return self.dump(count),
             _ => return self.without_key(count),
         };
 
@@ -194,7 +190,7 @@ impl<'a> Call<'a> {
             // Libraries send `CLIENT SETNAME` or `SETINFO` when they connect, and tools `COMMAND`.
             (b"CLIENT", 2..) if self.arg(1).to_ascii_uppercase().starts_with(b"SET") => Answer::Ok,
             (b"COMMAND", _) => Answer::List(Vec::new()),
-            (b"DBSIZE", 0) => Answer::Integer(self.node.store.live() as i64),
+            (b"DBSIZE", 0) => Answer::Integer(self.node.count_keys()? as i64),
             (b"INFO", _) => Answer::Value(Some(info(self.node, self.peers).into_bytes())),
             (b"MESH.NODES", 0) => Answer::List(nodes(self.node).map(String::into_bytes).collect()),
             (b"MESH.REMOVE", 1) => {
@@ -230,8 +226,20 @@ impl<'a> Call<'a> {
                 _ => return Err("ERR syntax error".into()),
             }
         }
+        self.node.check_keys_reached()?;
         self.scan_step(count, Items::Keys { pattern, type_name })
             .map(ReplyShape::Keys)
+    }
+
+    /// Executes `MESH.DUMP cursor [PARTIAL]` with `arg_count` arguments.
+    fn dump(&mut self, arg_count: usize) -> Result<ReplyShape, String> {
+        if arg_count == 1 {
+            self.node.check_writes_reached()?;
+        } else if !self.arg(2).eq_ignore_ascii_case(b"PARTIAL") {
+            return Err("ERR syntax error".into());
+        }
+        self.scan_step(COUNT_MAX, Items::Records)
+            .map(ReplyShape::Records)
     }
 
     /// Begins one step of a scan at the cursor in the first argument, and returns the number of
@@ -242,7 +250,7 @@ impl<'a> Call<'a> {
             .and_then(|text| text.parse().ok());
         let mut outcomes = self
             .node
-            .scan(cursor.ok_or("ERR invalid cursor")?, count, items)?;
+            .scan(cursor.ok_or("ERR invalid cursor")?, count, items);
         let nodes = outcomes.len();
         self.outcomes.append(&mut outcomes);
         Ok(nodes)

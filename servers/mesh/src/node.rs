@@ -17,6 +17,7 @@
 //! are written with a later batch.
 
 mod barrier;
+mod coverage;
 mod hello;
 mod link;
 mod persist;

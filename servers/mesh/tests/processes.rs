@@ -289,9 +289,11 @@ async fn keys_have_three_copies_while_nodes_join_leave_and_are_cut_off() {
         cluster.add().await.unwrap();
     }
     comes_true(&cluster, 4, &all("early")).await;
-    let held: u32 = cluster.ask(4, &["DBSIZE"]).await.unwrap()[1..]
-        .parse()
-        .unwrap();
+    cluster.wait_until_caught_up().await.unwrap();
+    talk(&cluster, 4, "DBSIZE -> -ERR this node owns only some keys").await;
+    let info = cluster.ask(4, &["INFO"]).await.unwrap();
+    let held = info.lines().find_map(|it| it.strip_prefix("mesh_keys:"));
+    let held: u32 = held.unwrap().parse().unwrap();
     assert!(
         (15..35).contains(&held),
         "three fifths of 40 keys, and not {held}"

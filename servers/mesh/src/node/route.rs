@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use super::{Node, decode_own_message};
 use crate::frame::{Bytes, Message};
-use crate::roster::{COPIES, Id};
+use crate::roster::Id;
 use crate::scan::{Items, Scan};
 use crate::value::{Answer, KeyContext, Operation};
 
@@ -121,38 +121,12 @@ impl<D: Directory> Node<D> {
     /// Begins one step of a scan at this node and at all peers that answer. Returns one outcome for
     /// each node, for [`combine`](crate::scan::combine).
     ///
-    /// # Errors
-    /// The reply for the client, if keys could be missed.
-    pub fn scan(
-        &mut self,
-        cursor: u64,
-        count: u32,
-        items: Items<'_>,
-    ) -> Result<Vec<Outcome>, String> {
-        let peers: Vec<Id> = self
-            .links
-            .keys()
-            .copied()
-            .filter(|peer| self.reaches(*peer))
-            .collect();
-        let nodes = peers.iter().chain([&self.id]);
-        let asked: MemberSet = nodes.clone().map(|node| node.member()).collect();
-
-        // A new node has not received its keys yet, so it cannot stand in for other owners.
-        let is_new = |node: &&Id| {
-            let (settled, _) = self.progress_of(**node);
-            settled.is_empty()
-        };
-        let new_nodes: MemberSet = nodes.filter(is_new).map(|node| node.member()).collect();
-        let members = self.view().members - new_nodes;
-
-        // As long as fewer members are missing than a key has owners, every key has an owner among
-        // the nodes that are asked.
-        let missing = members - asked;
-        if !missing.is_empty() && missing.len() >= COPIES.min(members.len()) {
-            return Err("TRYAGAIN all owners of some keys are unreachable; see MESH.NODES".into());
-        }
-
+    /// It misses the keys of unreachable nodes. [`check_keys_reached`](Self::check_keys_reached)
+    /// tells whether there can be any.
+    pub fn scan(&mut self, cursor: u64, count: u32, items: Items<'_>) -> Vec<Outcome> {
+        let asked = self.reached();
+        let peers = self.links.keys().filter(|id| asked.contains(id.member()));
+        let peers: Vec<Id> = peers.copied().collect();
         let scan = Scan {
             cursor,
             count,
@@ -173,7 +147,7 @@ impl<D: Directory> Node<D> {
                 .insert(number, Pending { node, client, read });
             outcomes.push(Outcome::Read(receiver));
         }
-        Ok(outcomes)
+        outcomes
     }
 
     /// Answers the requests of peers whose barrier has passed, and repeats reads that are stuck.

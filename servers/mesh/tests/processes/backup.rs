@@ -88,6 +88,29 @@ async fn a_backup_of_the_whole_mesh_restores_into_a_new_one() {
     restore_and_check(root).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_backup_that_may_lack_writes_needs_the_flag_partial() {
+    for (count, away_max) in [(2, 0), (4, 1)] {
+        let (mut cluster, root) = (start(count).await, tempfile::tempdir().unwrap());
+        talk(&cluster, 0, "SET key value -> +OK").await;
+        for away in 1..count {
+            cluster.kill(away).await.unwrap();
+            let is_noticed = |nodes: &str| nodes.matches("unreachable").count() == away;
+            cluster.wait(0, &["MESH.NODES"], is_noticed).await.unwrap();
+            let backup = format!("backup --member {} --to {away}", cluster.address(0));
+            let said = if away > away_max {
+                let refusal = run(root.path(), &backup).unwrap_err();
+                assert!(refusal.contains("--partial"), "{refusal}");
+                run(root.path(), &format!("{backup} --partial")).unwrap()
+            } else {
+                run(root.path(), &backup).unwrap()
+            };
+            assert_eq!(said.matches("it lacks any writes").count(), away, "{said}");
+            assert_eq!(fs::read_dir(root.path()).unwrap().count(), away);
+        }
+    }
+}
+
 fn fixture() -> Vec<u8> {
     fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/backup-1")).unwrap()
 }
