@@ -24,6 +24,8 @@ pub const REPLY_LEN_MAX: usize = 64 << 20;
 pub const TOO_LARGE: &str = "ERR the reply is too large; ask for fewer keys";
 /// The default `COUNT` of a `SCAN`. It is higher than in Redis, because each step asks all nodes.
 const SCAN_COUNT: u32 = 100;
+/// The sections of `INFO` that include the only one of mesh.
+const SECTIONS: [&str; 4] = ["mesh", "default", "all", "everything"];
 /// The commands that read or write keys.
 const KEYED: [&str; 20] = [
     "SET",
@@ -187,11 +189,21 @@ impl<'a> Call<'a> {
                 return Err("ERR DB index is out of range".into());
             }
             (b"SELECT", 1) | (b"READONLY" | b"READWRITE", 0) => Answer::Ok,
-            // Libraries send `CLIENT SETNAME` or `SETINFO` when they connect, and tools `COMMAND`.
-            (b"CLIENT", 2..) if self.arg(1).to_ascii_uppercase().starts_with(b"SET") => Answer::Ok,
-            (b"COMMAND", _) => Answer::List(Vec::new()),
+            // Libraries name themselves when they connect, and tools ask for help texts.
+            (b"CLIENT", 2) if self.is_word(1, "SETNAME") => Answer::Ok,
+            (b"CLIENT", 3) if self.is_word(1, "SETINFO") => Answer::Ok,
+            (b"COMMAND", _) if count == 0 || self.is_word(1, "DOCS") => Answer::List(Vec::new()),
+            (b"CLIENT" | b"COMMAND", 1..) => {
+                return Err(format!("ERR unknown subcommand '{}'", self.quote(1)));
+            }
             (b"DBSIZE", 0) => Answer::Integer(self.node.count_keys()? as i64),
-            (b"INFO", _) => Answer::Value(Some(info(self.node, self.peers).into_bytes())),
+            (b"INFO", _) => {
+                // As in Redis, a section that does not exist is empty.
+                let has_ours = |index| SECTIONS.iter().any(|name| self.is_word(index, name));
+                let is_asked = count == 0 || (1..=count).any(has_ours);
+                let text = is_asked.then(|| info(self.node, self.peers));
+                Answer::Value(Some(text.unwrap_or_default().into_bytes()))
+            }
             (b"MESH.NODES", 0) => Answer::List(nodes(self.node).map(String::into_bytes).collect()),
             (b"MESH.REMOVE", 1) => {
                 let id = Id::try_from(u8::try_from(self.number(1)?).unwrap_or(0));
@@ -235,7 +247,7 @@ impl<'a> Call<'a> {
     fn dump(&mut self, arg_count: usize) -> Result<ReplyShape, String> {
         if arg_count == 1 {
             self.node.check_writes_reached()?;
-        } else if !self.arg(2).eq_ignore_ascii_case(b"PARTIAL") {
+        } else if !self.is_word(2, "PARTIAL") {
             return Err("ERR syntax error".into());
         }
         self.scan_step(COUNT_MAX, Items::Records)
@@ -258,8 +270,7 @@ impl<'a> Call<'a> {
 
     /// The error for an unknown command, or for a wrong number of arguments.
     fn usage_error(&self) -> String {
-        let typed = self.arg(0);
-        let typed = typed[..typed.len().min(64)].escape_ascii();
+        let typed = self.quote(0);
         let mut commands = KEYED.iter().chain(&UNKEYED);
         if commands.any(|known| known.as_bytes() == self.name) {
             format!("ERR wrong number of arguments for '{typed}' command")
@@ -300,6 +311,17 @@ impl<'a> Call<'a> {
     /// The argument at `index`, where 0 is the command's name. Empty if there is none.
     fn arg(&self, index: usize) -> &'a [u8] {
         self.request.args.at(index).unwrap_or_default()
+    }
+
+    /// Whether the argument at `index` is this word, in any case.
+    fn is_word(&self, index: usize, word: &str) -> bool {
+        self.arg(index).eq_ignore_ascii_case(word.as_bytes())
+    }
+
+    /// The start of the argument at `index`, for an error reply.
+    fn quote(&self, index: usize) -> String {
+        let typed = self.arg(index);
+        typed[..typed.len().min(64)].escape_ascii().to_string()
     }
 
     /// Parses the argument at `index` as an integer.

@@ -169,6 +169,25 @@ async fn commands_answer_as_in_redis() {
 }
 
 #[tokio::test]
+async fn an_option_is_carried_out_or_refused() {
+    let cluster = start(1).await;
+    let script = "
+        CLIENT SETNAME shop -> +OK
+        client setinfo lib-name shop -> +OK
+        CLIENT SETTLE down -> -ERR unknown subcommand 'SETTLE'
+        CLIENT REPLY OFF -> -ERR unknown subcommand
+        COMMAND ->
+        COMMAND DOCS ->
+        COMMAND COUNT -> -ERR unknown subcommand
+        COMMAND GETKEYS SET a b -> -ERR unknown subcommand
+        MESH.DUMP 0 SOME -> -ERR syntax error
+        INFO replication ->";
+    talk(&cluster, 0, script).await;
+    let info = cluster.ask(0, &["INFO", "server", "Mesh"]).await.unwrap();
+    assert!(info.contains("mesh_id:1"), "{info}");
+}
+
+#[tokio::test]
 async fn an_increment_of_zero_did_not_create_the_counter() {
     let cluster = start(2).await;
     for (here, there) in [(0, 1), (1, 0), (0, 1)] {
