@@ -8,12 +8,14 @@ use std::sync::Arc;
 
 use anyhow::{Context, anyhow, ensure};
 use server_kit::client::{CONNECT_TIME_MAX, Connection};
+use server_kit::parse::{self, Address};
 use server_kit::password::Password;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
 
 /// A connection, encrypted or not.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
@@ -112,13 +114,15 @@ impl Member {
             ClientConfig::builder().with_root_certificates(node_io::tls::authority(authority)?);
         let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
 
-        // The certificate must name the host, without the port and the brackets of an IPv6 address.
-        let host = server_kit::parse::host_and_port(&self.member)
-            .map_or("", |(host, _)| host.trim_matches(['[', ']']));
-        let secured = timeout(
-            5 * CONNECT_TIME_MAX,
-            connector.connect(host.to_owned().try_into()?, stream),
-        );
+        // The certificate must name the host.
+        let host = match parse::address(&self.member).map_err(anyhow::Error::msg)? {
+            Address::Ip(address) => address.ip().into(),
+            Address::Name { .. } => {
+                let name = self.member.split(':').next().unwrap_or_default();
+                ServerName::try_from(name.to_owned())?
+            }
+        };
+        let secured = timeout(5 * CONNECT_TIME_MAX, connector.connect(host, stream));
         let secured = secured.await.map_err(std::io::Error::from).flatten();
         Ok(Box::new(secured.with_context(|| {
             format!("TLS with {} has failed", self.member)

@@ -6,7 +6,7 @@
 use core::net::SocketAddr;
 use std::path::PathBuf;
 
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use node_io::peer::Security;
 use node_io::tls::{Files, Tls};
 use server_kit::parse;
@@ -107,8 +107,7 @@ impl Options {
         );
 
         for address in self.peer_announce.iter().chain(&self.join) {
-            let is_valid = parse::host_and_port(address).is_ok();
-            ensure!(is_valid, "{address} is not HOST:PORT");
+            parse::address(address).map_err(|why| anyhow!("{address} is no address: {why}"))?;
         }
         Ok(())
     }
