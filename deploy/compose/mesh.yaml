@@ -1,7 +1,9 @@
-# Three nodes on one machine: docker compose -f deploy/compose/mesh.yaml up
+# Three nodes on one machine. Found the mesh once, and then start it:
+#   docker compose -f deploy/compose/mesh.yaml run --rm n1 mesh init --dir /data --id 1
+#   docker compose -f deploy/compose/mesh.yaml up
 # Then, from the same machine: redis-cli -p 7101 incr visits
 #
-# A node that has lost its volume needs a new --id, and --join in place of --bootstrap.
+# A node that has lost its volume needs a new --id, and --join with another node's address.
 name: quorate-mesh
 
 x-node: &node
@@ -20,7 +22,7 @@ services:
     <<: *node
     command: >-
       mesh serve --insecure --dir /data --listen 0.0.0.0:7001 --peer-listen 0.0.0.0:8001
-      --id 1 --peer-announce n1:8001 --bootstrap
+      --id 1 --peer-announce n1:8001
     ports: ["127.0.0.1:7101:7001"]
     volumes: ["n1:/data"]
   n2:

@@ -177,14 +177,26 @@ class Compose(Engine):
 
     def start(self, *names: str) -> None:
         for name in names:
-            spec = self.services[name]
-            assert spec["build"]["context"] == str(ROOT)
-            mounts = [word for path in spec.get("tmpfs", []) for word in ("--tmpfs", path)]
-            for it in spec.get("volumes", []):
-                kind = "--ro-bind" if it.get("read_only") else "--bind"
-                mounts += [kind, volume(it["source"]), it["target"]]
-            environment = spec.get("environment", {})
-            self.launch(Container(name, name, spec["command"], environment, mounts))
+            self.launch(self.container(name, self.services[name]["command"]))
+
+    def run_once(self, name: str, command: list[str]) -> int:
+        """Like `docker compose run --rm`. Returns the exit status."""
+        container = self.container(name, command)
+        self.launch(container)
+        assert container.process
+        status = container.process.wait()
+        del self.containers[name]
+        return status
+
+    def container(self, name: str, command: list[str]) -> Container:
+        spec = self.services[name]
+        assert spec["build"]["context"] == str(ROOT)
+        mounts = [word for path in spec.get("tmpfs", []) for word in ("--tmpfs", path)]
+        for it in spec.get("volumes", []):
+            kind = "--ro-bind" if it.get("read_only") else "--bind"
+            mounts += [kind, volume(it["source"]), it["target"]]
+        environment = spec.get("environment", {})
+        return Container(name, name, command, environment, mounts)
 
     def port(self, name: str) -> str:
         return str(self.services[name]["ports"][0]["target"])

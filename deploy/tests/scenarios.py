@@ -256,6 +256,11 @@ def compose(server: str) -> None:
         client.call("n1", key, "value")
         return all(client.call(name, key) == "value" for name in NODES)
 
+    if server == "mesh":
+        print("the first node founds no mesh by itself")
+        assert engine.run_once("n1", engine.services["n1"]["command"]) != 0
+        init = re.search(r"run --rm n1 (.*)", (ROOT / "deploy/compose/mesh.yaml").read_text())
+        assert init and engine.run_once("n1", init[1].split()) == 0
     for is_first in True, False:
         print("up" if is_first else "up again, with other addresses")
         engine.start(*reversed(NODES))

@@ -28,6 +28,7 @@ await() {
   exit 1
 }
 
+"$mesh" init --dir "$directory/m1" --id 1 >/dev/null
 for id in 1 2 3; do
   "$mesh" serve --dir "$directory/m$id" --id "$id" --listen "127.0.0.1:$((base + id))" \
     --peer-listen "127.0.0.1:$((base + 10 + id))" --join "127.0.0.1:$((base + 11))" >"$directory/m$id.log" 2>&1 &

@@ -140,18 +140,19 @@ class Mesh(RespCluster):
     procedures = ("found", "restore")
     is_linearizable = False
 
-    def serve_all(self, directory: str, first: str) -> None:
+    def serve_all(self, directory: str) -> None:
         for node in self.nodes:
-            how = first if node == 1 else f"--join {name(1)}:{PEER}"
+            how = "" if node == 1 else f"--join {name(1)}:{PEER}"
             self.start(node, f"serve {self.place(node, directory)} {self.password()} {how}")
         self.await_ready()
 
     def found(self) -> None:
-        self.serve_all("n", "--bootstrap")
+        self.once("init", 1, "init --dir data/n1 --id 1")
+        self.serve_all("n")
 
     def restore(self) -> None:
         self.once("restore", 1, "restore --dir data/r1 --id 1 --from backup")
-        self.serve_all("r", "")
+        self.serve_all("r")
 
     def is_ready(self, node: int) -> bool:
         reached = re.findall("level|repairing", str(self.call(node, "MESH.NODES")))

@@ -32,6 +32,7 @@ pub mod client;
 pub mod command;
 pub mod demo;
 pub mod frame;
+pub mod init;
 pub mod meta;
 pub mod node;
 pub mod options;

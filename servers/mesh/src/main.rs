@@ -1,7 +1,7 @@
 //! The `mesh` command: a node, its backups, and a demonstration.
 //!
 //! This file only parses the command line and sets up the runtime and the log. The subcommands are
-//! in the library: `mesh::server`, `mesh::backup` and `mesh::demo`.
+//! in the library: `mesh::init`, `mesh::server`, `mesh::backup` and `mesh::demo`.
 
 #![forbid(unsafe_code)]
 
@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use mesh::options::Options;
-use mesh::{backup, demo, print_line, server};
+use mesh::{backup, demo, init, print_line, server};
 use server_kit::completions::Completions;
 use server_kit::process::{block_on, report};
 
@@ -18,11 +18,13 @@ use server_kit::process::{block_on, report};
 #[derive(Debug, Parser)]
 #[command(version = server_kit::VERSION.as_str(), next_line_help = true)]
 enum Command {
+    /// Found a new mesh: make the data directory of its first node. Run this once, by hand.
+    Init(init::Options),
     /// Run a node.
     Serve(Options),
     /// Copy all keys of a running mesh into one file.
     Backup(backup::Backup),
-    /// Bootstrap a new mesh from a backup: make the data directory of its first node.
+    /// Found a new mesh from a backup: make the data directory of its first node.
     Restore(backup::Restore),
     /// Partition three nodes while clients write; then the same with kv.
     Demo(demo::Options),
@@ -32,6 +34,7 @@ enum Command {
 
 fn run(command: Command) -> anyhow::Result<()> {
     match command {
+        Command::Init(options) => print_line(&init::run(&options)?),
         Command::Serve(options) => {
             let log = tracing_subscriber::fmt().with_writer(io::stderr);
             // The node may outlive its terminal. Reporting that the log cannot be written would

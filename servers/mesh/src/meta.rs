@@ -22,7 +22,7 @@ const RUNS_MAX: usize = 256;
 pub struct Meta {
     /// The id that the operator gave the node.
     pub id: Id,
-    /// The id of the mesh: the incarnation of the node that bootstrapped it. A mesh from release 2
+    /// The id of the mesh: the incarnation of the node that founded it. A mesh from release 2
     /// takes the incarnation of its lowest member, once all members are connected.
     pub cluster: Option<u64>,
     /// Whether the directory was made from a backup, whose mesh may still be running.
@@ -50,6 +50,11 @@ impl Meta {
             floor: Floor::default(),
             positions: Positions::default(),
         }
+    }
+
+    /// Whether the node belongs to no mesh yet: it has founded none, and none has accepted it.
+    pub fn is_joining(&self) -> bool {
+        self.settled.is_empty() && self.roster.is_alone()
     }
 
     /// The node's incarnation: a random id that distinguishes its data directory from all others.

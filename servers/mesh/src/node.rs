@@ -57,13 +57,15 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const REPLACE: &str = "run MESH.REMOVE for its id at another node, and start it with a new --id, \
                        an empty directory and --join";
 
-/// How a node behaves as long as it knows no other node.
+/// What the caller of [`Node::open`] expects in the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// It forms a mesh of its own.
-    Bootstrap,
-    /// It asks to be added to an existing mesh.
+    /// No node. It gets the first node of a new mesh.
+    Init,
+    /// A node of a mesh, or else it gets one that asks to be added to an existing mesh.
     Join,
+    /// A node of a mesh.
+    Resume,
 }
 
 /// The state of a node.
@@ -114,7 +116,8 @@ impl<D: Directory> Node<D> {
     /// Opens the node in `directory`, or creates one. Other nodes reach it at `address`.
     ///
     /// # Errors
-    /// The directory cannot be used, is damaged, or belongs to a node with another id.
+    /// The directory cannot be used, is damaged, belongs to a node with another id, or is not as
+    /// `start` expects.
     pub fn open(directory: D, id: Id, address: &str, start: Start) -> anyhow::Result<Self> {
         let complete =
             |contents: &mut Contents| complete_meta(contents.meta.take(), id, address, start);
@@ -343,9 +346,8 @@ impl<D: Directory> Node<D> {
     /// `Meta::settled` if those include all members.
     fn update_progress(&mut self) {
         let view = self.view();
-        let is_joining = self.meta.settled.is_empty() && self.meta.roster.is_alone();
         let is_behind = self.links.values().any(|link| !link.has_sent_all(view));
-        if is_joining || is_behind || self.storage.is_full() {
+        if self.meta.is_joining() || is_behind || self.storage.is_full() {
             return;
         }
 
@@ -431,6 +433,18 @@ fn complete_meta(
     address: &str,
     start: Start,
 ) -> anyhow::Result<Meta> {
+    let is_in_mesh = stored.as_ref().is_some_and(|meta| !meta.is_joining());
+    match start {
+        Start::Init => ensure!(!is_in_mesh, "it holds a node already; name an empty directory"),
+        // An empty directory may be a lost disk, whose mesh is only out of reach.
+        Start::Resume => ensure!(
+            is_in_mesh,
+            "it holds no node; give --join with the address of another node, and a new --id if \
+             the directory was lost; only for a new mesh, run `mesh init` once"
+        ),
+        Start::Join => {}
+    }
+
     let mut meta = stored.unwrap_or(Meta::new(id, Roster::default(), MemberSet::EMPTY));
     let fresh = Entry::new(address)?;
     let own = meta.roster.0.entry(id).or_insert(fresh);
@@ -442,17 +456,12 @@ fn complete_meta(
         own.address = (own.address.0 + 1, address.into());
     }
 
-    // Until the node knows another one, each start decides again whether it bootstraps or joins.
-    if meta.roster.is_alone() {
-        // Any further entries are the ids that a restore has reserved.
-        ensure!(
-            start == Start::Bootstrap || meta.roster.0.len() == 1,
-            "it holds a restored mesh, which cannot join another; leave out --join"
-        );
-        (meta.settled, meta.cluster) = match start {
-            Start::Bootstrap => (MemberSet::single(id.member()), Some(meta.incarnation())),
-            Start::Join => (MemberSet::EMPTY, None),
-        };
+    if start == Start::Init {
+        meta.settled = MemberSet::single(id.member());
+    }
+    // A mesh takes its id from the node that has founded or restored it.
+    if meta.roster.is_alone() && !meta.is_joining() {
+        meta.cluster = Some(meta.incarnation());
     }
     Ok(meta)
 }

@@ -17,7 +17,7 @@ use crate::storage::PROGRAM;
 /// How a node is run.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// The data directory. It is created if it is missing.
+    /// The data directory. Unless it holds a node, this one needs --join.
     #[arg(long, value_name = "DIRECTORY")]
     pub dir: PathBuf,
     /// A number from 1 to 16 that no other node of the mesh has ever had.
@@ -32,10 +32,7 @@ pub struct Options {
     /// Where other nodes reach this one, if not at --peer-listen.
     #[arg(long, value_name = "HOST:PORT")]
     pub peer_announce: Option<String>,
-    /// Bootstrap a new mesh if the directory is empty.
-    #[arg(long, conflicts_with = "join")]
-    pub bootstrap: bool,
-    /// The --peer-listen of any node of the mesh, for the first start.
+    /// The --peer-listen of another node of the mesh, for the first start.
     #[arg(long, value_name = "HOST:PORT")]
     pub join: Option<String>,
     /// How long requests wait for another node, to fetch its writes or to give it theirs. With 0

@@ -171,15 +171,16 @@ pub fn dial_new(server: &Rc<Server>) {
 /// # Errors
 /// The node at `contact` refuses this one.
 pub async fn wait_for_peers(server: &Rc<Server>, contact: Option<&str>) -> anyhow::Result<()> {
-    let is_joining = contact.is_some() && server.node.borrow().meta.roster.is_alone();
+    let is_joining = server.node.borrow().meta.is_joining();
     match contact {
-        Some(contact) => join_through(server, contact).await?,
-        // The directory may have been wiped. Peers that remember this address will dial it within
-        // this time.
-        None if server.node.borrow().is_blank() => {
-            sleep(server.peers.shared.settings().redial_time_max() * 5 / 2).await;
-        }
+        Some(contact) if is_joining => join_through(server, contact).await?,
+        Some(contact) => check_contact(server, contact).await?,
         None => {}
+    }
+    // The directory may have been wiped, and `mesh init` run again. Peers that remember this
+    // address will dial it within this time.
+    if server.node.borrow().is_blank() {
+        sleep(server.peers.shared.settings().redial_time_max() * 5 / 2).await;
     }
     dial_new(server);
 
@@ -208,36 +209,29 @@ pub async fn wait_for_peers(server: &Rc<Server>, contact: Option<&str>) -> anyho
     Ok(())
 }
 
-/// Joins the mesh of the node at `contact`, and retries until that node answers. A node that
-/// already has peers only checks that the contact is of the same mesh.
-async fn join_through(server: &Server, contact: &str) -> anyhow::Result<()> {
-    let mut dialer = Dialer::new(&server.peers.shared, None);
-    if !server.node.borrow().meta.roster.is_alone() {
-        // An unknown `--join` address is tried once, only to catch a directory of another mesh.
-        let is_known = server
-            .node
-            .borrow()
-            .meta
-            .roster
-            .0
-            .values()
-            .any(|entry| entry.address.1 == contact);
-        if !is_known
-            && let Ok(Err(closed)) = timeout(
-                HANDSHAKE_WAIT_MAX,
-                handshake(server, &mut dialer, contact, None),
-            )
-            .await
-            && closed.other_cluster().is_some()
-        {
-            bail!(
-                "the directory is that of another mesh than the one at --join {contact}; start the \
-                 node with its own directory, or correct that address"
-            );
-        }
+/// Tries an unknown `--join` address once, only to catch a directory of another mesh.
+async fn check_contact(server: &Server, contact: &str) -> anyhow::Result<()> {
+    let roster = server.node.borrow().meta.roster.clone();
+    if roster.0.values().any(|entry| entry.address.1 == contact) {
         return Ok(());
     }
 
+    let mut dialer = Dialer::new(&server.peers.shared, None);
+    let attempt = handshake(server, &mut dialer, contact, None);
+    if let Ok(Err(closed)) = timeout(HANDSHAKE_WAIT_MAX, attempt).await
+        && closed.other_cluster().is_some()
+    {
+        bail!(
+            "the directory is that of another mesh than the one at --join {contact}; start the \
+             node with its own directory, or correct that address"
+        );
+    }
+    Ok(())
+}
+
+/// Joins the mesh of the node at `contact`, and retries until that node answers.
+async fn join_through(server: &Server, contact: &str) -> anyhow::Result<()> {
+    let mut dialer = Dialer::new(&server.peers.shared, None);
     // A successful handshake merges the contact's roster, which is all that joining takes.
     let mut has_warned = false;
     while server.node.borrow().meta.roster.is_alone() {

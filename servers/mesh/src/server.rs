@@ -270,24 +270,16 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         .peer_announce
         .clone()
         .unwrap_or(peer_address.to_string());
-    // A node that is told to join its own address bootstraps, so all nodes can be given the same
-    // --join.
+    // A node's own address is no contact. So all nodes can be given the same --join.
     let contact = options
         .join
         .as_deref()
         .filter(|address| *address != announced);
-    let start = contact.map_or(Start::Bootstrap, |_| Start::Join);
+    let start = contact.map_or(Start::Resume, |_| Start::Join);
 
     let opened = open(&options, &announced, start, security);
     let (node, peers, _watch) =
         opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
-    if contact.is_none() && node.is_blank() && !options.bootstrap {
-        let remedy = match options.join {
-            Some(_) => "--join is its own address, so to join a mesh give that of another node",
-            None => "say so with --bootstrap, or give --join",
-        };
-        tracing::warn!("this node begins a new mesh; {remedy}");
-    }
 
     let server = Rc::new(Server {
         node: RefCell::new(node),

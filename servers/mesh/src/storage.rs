@@ -109,12 +109,12 @@ impl Contents {
         }
     }
 
-    /// Refuses the directory of another node, unless that node has no peers and no data. A node
+    /// Refuses the directory of another node, unless that node belongs to no mesh yet. A node
     /// whose id was refused leaves such a directory, and may try another id.
     fn check_owner(&mut self, id: Id) -> anyhow::Result<()> {
         if let Some(meta) = self.meta.take_if(|meta| meta.id != id) {
             ensure!(
-                meta.roster.is_alone() && self.store.bytes() == 0,
+                meta.is_joining() && self.store.bytes() == 0,
                 "the directory belongs to node {}; start each node with its own directory",
                 meta.id
             );

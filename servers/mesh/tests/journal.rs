@@ -13,7 +13,8 @@ use crate::node::id;
 use crate::stored::{unpack, with_main_stack};
 
 fn open(disk: &SimulatedDirectory) -> anyhow::Result<Simulated> {
-    Node::open(disk.clone(), id(1), "nowhere:1", Start::Bootstrap)
+    let start = if disk.files().is_empty() { Start::Init } else { Start::Resume };
+    Node::open(disk.clone(), id(1), "nowhere:1", start)
 }
 
 fn perform(node: &mut Simulated, key: &str, operation: Operation<'_>) -> String {

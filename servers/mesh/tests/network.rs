@@ -93,8 +93,8 @@ impl Network {
 
     fn start(&mut self, name: u8) {
         let (number, disk) = self.disks[&name].clone();
-        let start = if name == 1 {
-            Start::Bootstrap
+        let start = if name == 1 && disk.files().is_empty() {
+            Start::Init
         } else {
             Start::Join
         };

@@ -15,17 +15,15 @@ pub(crate) fn id(number: u8) -> Id {
     Id::try_from(number).unwrap()
 }
 
+/// Opens a node, which founds a mesh if it has no directory yet.
 pub(crate) fn open(directory: &Path, number: u8) -> Node {
-    open_as(&directory.join(number.to_string()), number).unwrap()
+    let directory = directory.join(number.to_string());
+    let start = if directory.exists() { Start::Resume } else { Start::Init };
+    open_as(&directory, number, start).unwrap()
 }
 
-fn open_as(directory: &Path, number: u8) -> anyhow::Result<Node> {
-    Node::open(
-        Folder::open(directory)?,
-        id(number),
-        "nowhere:1",
-        Start::Bootstrap,
-    )
+fn open_as(directory: &Path, number: u8, start: Start) -> anyhow::Result<Node> {
+    Node::open(Folder::open(directory)?, id(number), "nowhere:1", start)
 }
 
 pub(crate) fn perform(node: &mut Node, key: &str, operation: Operation<'_>) -> Answer {
@@ -117,10 +115,13 @@ fn repair_sends_only_the_records_that_differ() {
 }
 
 #[test]
-fn a_directory_takes_another_id_only_while_it_is_blank() {
+fn a_directory_takes_another_id_only_while_it_belongs_to_no_mesh() {
     let directory = tempfile::tempdir().unwrap();
-    let open = |number| open_as(directory.path(), number);
+    let open = |number| open_as(directory.path(), number, Start::Join);
     drop(open(1).unwrap());
+    assert!(open_as(directory.path(), 1, Start::Resume).is_err());
+    drop(open_as(directory.path(), 9, Start::Init).unwrap());
+    assert!(open(1).is_err());
     let mut node = open(9).unwrap();
     assert_eq!(node.meta.roster.0.len(), 1);
     perform(&mut node, "key", Operation::Set(Bytes(b"value")));

@@ -48,6 +48,14 @@ struct Process {
 }
 
 impl Process {
+    /// Founds a mesh in `directory`, and serves it as node 1.
+    async fn found(root: &Path, directory: &str, options: &str) -> Self {
+        let place = format!("--dir {directory} --id 1");
+        run(root, &format!("init {place}")).unwrap();
+        let served = Self::serve(root, &format!("{place} {options}")).await;
+        served.unwrap()
+    }
+
     /// Returns when it serves clients, or its log if it ends instead.
     async fn serve(root: &Path, options: &str) -> Result<Self, String> {
         Self::serve_at(root, "127.0.0.1:0", options).await

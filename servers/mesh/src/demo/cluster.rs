@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use loopback::Wait;
 use loopback::proxy::{Fault, Link, Proxy, Route};
 use server_kit::client::Connection;
@@ -85,11 +85,29 @@ impl Cluster {
             proxies: Vec::new(),
             processes: loopback::Cluster::new(directory),
         };
-        for _ in 0..count {
-            cluster.add().await?;
+        if count > 0 {
+            cluster.init()?;
         }
-        cluster.wait_until_caught_up().await?;
+        cluster.grow(count).await?;
         Ok(cluster)
+    }
+
+    /// Founds the mesh in the directory of the first node.
+    pub fn init(&self) -> anyhow::Result<()> {
+        let mut command = Command::new(&self.program);
+        command.args(["init", "--id", "1", "--dir"]);
+        let output = command.arg(self.directory(0)).output()?;
+        let complaint = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "`mesh init` fails: {complaint}");
+        Ok(())
+    }
+
+    /// Starts `count` more nodes, and waits until all have caught up.
+    pub async fn grow(&mut self, count: usize) -> anyhow::Result<()> {
+        for _ in 0..count {
+            self.add().await?;
+        }
+        self.wait_until_caught_up().await
     }
 
     /// Waits until each node has caught up with all others, and so executes requests for its own
@@ -141,7 +159,7 @@ impl Cluster {
             "--peer-announce",
             &self.proxies[index].address().to_string(),
         ]);
-        // For the first node this is its own address, which makes it bootstrap.
+        // For the first node this is its own address, which it ignores.
         command.args(["--join", &self.proxies[0].address().to_string()]);
         command.args(&self.options);
 

@@ -135,7 +135,7 @@ fn a_damaged_last_batch_lets_no_dot_be_used_twice() {
             }
         }
         outcomes.push(
-            match Node::open(disk, id(1), "nowhere:1", Start::Bootstrap) {
+            match Node::open(disk, id(1), "nowhere:1", Start::Resume) {
                 Err(error) => format!(
                     "{} {}",
                     error.to_string().contains("damaged"),

@@ -157,9 +157,7 @@ fn a_damaged_backup_and_a_used_directory_are_refused() {
 #[tokio::test]
 async fn other_users_could_read_a_backup() {
     let root = tempfile::tempdir().unwrap();
-    let node = Process::serve(root.path(), "--dir 1 --id 1 --bootstrap")
-        .await
-        .unwrap();
+    let node = Process::found(root.path(), "1", "").await;
     run(
         root.path(),
         &format!("backup --member {} --to file", node.clients),
@@ -173,8 +171,7 @@ async fn other_users_could_read_a_backup() {
 async fn a_failed_backup_named_no_cure() {
     let root = tempfile::tempdir().unwrap();
     fs::write(root.path().join("password"), "secret").unwrap();
-    let options = "--dir 1 --id 1 --bootstrap --password-file password";
-    let node = Process::serve(root.path(), options).await.unwrap();
+    let node = Process::found(root.path(), "1", "--password-file password").await;
     let wrong_port = "--listen port, and give --tls-ca";
     for (member, options, cure) in [
         (node.peers, "--to file", wrong_port),

@@ -229,6 +229,7 @@ async fn only_clients_with_the_password_are_served_and_idle_ones_make_room() {
         ],
     )
     .await;
+    cluster.init().unwrap();
     cluster.add().await.unwrap();
     let mut trusted = Connection::open(cluster.address(0)).await.unwrap();
     assert_eq!(

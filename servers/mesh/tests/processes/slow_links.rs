@@ -30,8 +30,7 @@ async fn write_slowly() -> (usize, usize) {
     let [announced, listen] = [(); 2].map(|()| free_address());
     let link = Link::default();
     let _proxy = Proxy::start(announced, listen, &link).unwrap();
-    let first = Process::serve(root.path(), "--dir 1 --id 1 --bootstrap");
-    let first = first.await.unwrap();
+    let first = Process::found(root.path(), "1", "").await;
     let options = format!(
         "--dir 2 --id 2 --peer-announce {announced} --join {}",
         first.peers

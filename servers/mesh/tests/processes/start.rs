@@ -8,18 +8,38 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::sleep;
 
-use super::{PROGRAM, Process};
+use super::{PROGRAM, Process, run};
 
 async fn set(node: &Process, value: &str) {
     assert_eq!(node.ask(&["SET", "key", value]).await, "+OK");
 }
 
 #[tokio::test]
-async fn a_wiped_first_node_bootstrapped_a_second_mesh() {
+async fn only_init_founds_a_mesh() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    for options in ["", "--join 127.0.0.1:1 --peer-announce 127.0.0.1:1"] {
+        let served = Process::serve(root, &format!("--dir 1 --id 1 {options}")).await;
+        let refusal = served.unwrap_err();
+        assert!(refusal.contains("holds no node") && refusal.contains("`mesh init`"), "{refusal}");
+    }
+
+    let node = Process::found(root, "1", "").await;
+    set(&node, "value").await;
+    node.terminate();
+    let refusal = run(root, "init --dir 1 --id 1").unwrap_err();
+    assert!(refusal.contains("holds a node already"), "{refusal}");
+    let node = Process::serve(root, "--dir 1 --id 1").await.unwrap();
+    assert_eq!(node.ask(&["GET", "key"]).await, "value");
+}
+
+#[tokio::test]
+async fn a_wiped_first_node_stops_although_init_is_repeated() {
     let mut cluster = super::start(2).await;
     super::talk(&cluster, 1, "SET key value -> +OK").await;
     cluster.kill(0).await.unwrap();
     fs::remove_dir_all(cluster.directory(0)).unwrap();
+    cluster.init().unwrap();
     let log = match cluster.restart(0).await {
         Err(refused) => refused.to_string(),
         // On a loaded machine its peer may dial later.
@@ -33,10 +53,9 @@ async fn the_directory_of_another_mesh_is_not_served_beside_the_contact() {
     let root = tempfile::tempdir().unwrap();
     let serve = async |options: String| Process::serve(root.path(), &options).await;
     let (ours, theirs) = tokio::join!(
-        serve("--dir a --id 1 --bootstrap".into()),
-        serve("--dir b --id 1".into())
+        Process::found(root.path(), "a", ""),
+        Process::found(root.path(), "b", "")
     );
-    let (ours, theirs) = (ours.unwrap(), theirs.unwrap());
     let join = |node: &Process| format!("--dir c --id 2 --join {}", node.peers);
     let member = serve(join(&theirs)).await.unwrap();
     set(&member, "theirs").await;
@@ -51,12 +70,7 @@ async fn the_directory_of_another_mesh_is_not_served_beside_the_contact() {
 #[tokio::test]
 async fn after_sigterm_the_journal_is_closed() {
     let root = tempfile::tempdir().unwrap();
-    let serve = async || {
-        Process::serve(root.path(), "--dir 1 --id 1 --bootstrap")
-            .await
-            .unwrap()
-    };
-    let node = serve().await;
+    let node = Process::found(root.path(), "1", "").await;
     set(&node, "value").await;
     node.terminate();
     let folder = node_io::Folder::open(root.path().join("1")).unwrap();
@@ -87,17 +101,13 @@ async fn a_join_at_a_wrong_address_named_no_cure() {
         said.contains("must be the --peer-listen of another node"),
         "{said}"
     );
-    let said = warning_about_join(&format!("--join {address} --peer-announce {address}"));
-    assert!(said.contains("--join is its own address"), "{said}");
 }
 
 #[tokio::test]
 async fn a_removed_id_was_dialled_at_the_address_of_its_successor() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
-    let first = Process::serve(root, "--dir 1 --id 1 --bootstrap")
-        .await
-        .unwrap();
+    let first = Process::found(root, "1", "").await;
     let join = |id: u8| format!("--dir {id} --id {id} --join {}", first.peers);
     let old = Process::serve(root, &join(2)).await.unwrap();
     let address = old.peers.to_string();
@@ -137,8 +147,7 @@ async fn a_removed_id_was_dialled_at_the_address_of_its_successor() {
 #[tokio::test]
 async fn the_handshake_of_release_2_is_refused() {
     let root = tempfile::tempdir().unwrap();
-    let served = Process::serve(root.path(), "--dir a --id 1 --bootstrap").await;
-    let process = served.unwrap();
+    let process = Process::found(root.path(), "a", "").await;
     // That release begins with the bare frame of its hello.
     let hello = crate::node::open(root.path(), 2).hello(None);
     let mut stream = TcpStream::connect(process.peers).await.unwrap();

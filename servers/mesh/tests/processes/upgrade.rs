@@ -15,6 +15,18 @@ fn variable(name: &str) -> String {
     env::var(name).unwrap_or_else(|_| panic!("xtask sets {name}"))
 }
 
+/// Starts a mesh of the released program.
+async fn start_released(count: usize) -> Cluster {
+    let released = variable("MESH_RELEASED");
+    let mut cluster = Cluster::start(Path::new(&released), 0).await.unwrap();
+    // Releases up to 8 have no `init`. Their first node founds the mesh by joining itself.
+    if let Err(error) = cluster.init() {
+        assert!(error.to_string().contains("unrecognized subcommand"), "{error}");
+    }
+    cluster.grow(count).await.unwrap();
+    cluster
+}
+
 /// Writes a string, a counter and a set at one node, and deletes a key. Returns the script that
 /// reads them back.
 async fn write(cluster: &Cluster, index: usize, name: &str) -> String {
@@ -116,7 +128,7 @@ async fn add_and_forward(cluster: &mut Cluster, reads: &mut String) {
 async fn mixed_releases_join_and_forward_to_each_other() {
     let released = variable("MESH_RELEASED");
     let (released, today) = (Path::new(&released), Path::new(PROGRAM));
-    let (mut cluster, mut reads) = (Cluster::start(released, 2).await.unwrap(), String::new());
+    let (mut cluster, mut reads) = (start_released(2).await, String::new());
     converge(&cluster, 2, "before", &mut reads).await;
     cluster.program = today.into();
     cluster.add().await.unwrap();
@@ -127,17 +139,15 @@ async fn mixed_releases_join_and_forward_to_each_other() {
 #[tokio::test]
 #[ignore = "cargo xtask upgrade"]
 async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
-    let released = variable("MESH_RELEASED");
-    let (released, today) = (Path::new(&released), Path::new(PROGRAM));
     for order in variable("UPGRADE_ORDERS").split_whitespace() {
-        let mut cluster = Cluster::start(released, NODES).await.unwrap();
+        let mut cluster = start_released(NODES).await;
         let mut reads = String::new();
         for digit in order.bytes() {
             let (index, name) = (
                 usize::from(digit - b'1'),
                 format!("upgrade{}", char::from(digit)),
             );
-            cluster.program = today.into();
+            cluster.program = PROGRAM.into();
             replace(&mut cluster, index, &name, &mut reads).await;
             converge(&cluster, NODES, &name, &mut reads).await;
         }
@@ -155,8 +165,7 @@ async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
 #[tokio::test]
 #[ignore = "cargo xtask full-stop"]
 async fn full_stop_loses_no_acknowledged_write() {
-    let released = variable("MESH_RELEASED");
-    let mut cluster = Cluster::start(Path::new(&released), NODES).await.unwrap();
+    let mut cluster = start_released(NODES).await;
     let mut reads = String::new();
     converge(&cluster, NODES, "before", &mut reads).await;
     // Each side of the partition gets writes that only its own directories have.
@@ -183,7 +192,7 @@ async fn full_stop_loses_no_acknowledged_write() {
 #[ignore = "cargo xtask full-stop"]
 async fn converted_directory_is_refused_by_the_release_and_stays_unchanged() {
     let released = variable("MESH_RELEASED");
-    let mut cluster = Cluster::start(Path::new(&released), 1).await.unwrap();
+    let mut cluster = start_released(1).await;
     let reads = write(&cluster, 0, "before").await;
     cluster.kill(0).await.unwrap();
     cluster.program = PROGRAM.into();

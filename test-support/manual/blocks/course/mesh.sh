@@ -1,3 +1,3 @@
 @page servers/mesh/README.md
-@run --bootstrap
+@run $mesh init
 eventually prints '^1$' redis-cli -p 7003 get visits

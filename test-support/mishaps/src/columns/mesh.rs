@@ -25,6 +25,18 @@ pub(super) const COLUMN: Column = Column {
 struct Mesh(PathBuf);
 
 impl Program for Mesh {
+    fn prepare(&self, node: &Node) -> Result<Option<Command>> {
+        let is_first = match &node.entry {
+            Entry::Listed(members) => members[0].id == node.contact.id,
+            Entry::Alone => true,
+            Entry::Joins(_) => false,
+        };
+        let mut command = Command::new(&self.0);
+        command.args(["init", "--dir"]).arg(&node.directory);
+        command.arg(format!("--id={}", node.contact.id));
+        Ok(is_first.then_some(command))
+    }
+
     fn start(&self, node: &Node) -> Result<()> {
         let Contact {
             id, client, peer, ..
