@@ -6,7 +6,6 @@
 //! `Agent`.
 
 mod access;
-mod admission;
 mod attributes;
 mod bodies;
 mod checksums;
@@ -32,7 +31,6 @@ use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use crate::Error;
 use crate::server::Node;
-pub(crate) use admission::Admission;
 pub(crate) use gate::{S3Handler, Signed, StallTimer};
 pub(crate) use hosts::MissingBuckets;
 

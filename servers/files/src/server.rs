@@ -40,6 +40,7 @@ use node_io::peer::{self, Peers, Security};
 use node_io::tls::ServerCertificate;
 use node_io::{Complaints, Folder, Identity};
 use raft_driver::server::{Builder, Handle, Reason, Settings, Stop};
+use server_kit::admission::Admission;
 use server_kit::port::Port;
 use server_kit::process;
 use tokio::signal::unix::{SignalKind, signal};
@@ -65,6 +66,8 @@ const TICK: Duration = Duration::from_millis(500);
 const VIEW_AGE_MAX: Duration = Duration::from_secs(2);
 /// How long requests may go on after SIGTERM.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long storing a chunk should take under overload.
+const WRITE_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The most connections of S3 clients.
 const CONNECTIONS_MAX: u64 = 1024;
 /// The file descriptors that are reserved for peers, files and the metrics port.
@@ -74,7 +77,7 @@ const OTHER_DESCRIPTORS: u64 = 512;
 pub(crate) struct Node {
     pub(crate) agent: Agent,
     pub(crate) buffers: Buffers,
-    pub(crate) admission: crate::s3::Admission,
+    pub(crate) admission: Admission,
     pub(crate) options: Options,
     /// The certificate of the S3 port, if it uses TLS.
     pub(crate) certificate: Option<ServerCertificate>,
@@ -403,7 +406,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     let node = Node {
         agent: Agent::new(id, io.clone()),
         buffers,
-        admission: Default::default(),
+        admission: Admission::new(WRITE_DELAY_MAX),
         options,
         certificate,
         missing_buckets: Default::default(),

@@ -7,6 +7,7 @@
 //! received, and waits for one sync of the journal. If they have changed a key, it waits for a
 //! second barrier, which takes the copies to the other owners. Then it sends all replies.
 
+use core::cell::Cell;
 use core::time::Duration;
 use std::io;
 
@@ -14,6 +15,7 @@ use hashring::Key;
 use resp::Protocol;
 use resp::decode::{Decoder, Limits, Request};
 use resp::encode::Encoder;
+use server_kit::admission::Turn;
 use server_kit::port::{Ticket, linger};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::select;
@@ -43,7 +45,7 @@ const PIPELINE_LEN_MIN: usize = 256;
 
 /// The requests that have been executed, but not answered yet.
 #[derive(Default)]
-struct Batch {
+struct Batch<'a> {
     /// One for each request. It says how many of the outcomes make up the reply.
     shapes: Vec<ReplyShape>,
     /// One for each operation, in the order of the requests.
@@ -52,11 +54,13 @@ struct Batch {
     reply_bytes: usize,
     /// Whether a request has changed a key on this node.
     has_written: bool,
-    /// When this batch began to wait for its barrier. Each batch does so once.
+    /// Counts this batch among those in flight.
+    turn: Option<Turn<'a>>,
+    /// When this batch began to wait for its turn and its barrier. Each batch does so once.
     arrived: Option<std::time::Instant>,
 }
 
-impl Batch {
+impl<'a> Batch<'a> {
     fn is_full(&self) -> bool {
         self.shapes.len() >= REQUESTS_MAX || self.reply_bytes >= REPLY_BYTES_MAX
     }
@@ -67,17 +71,19 @@ impl Batch {
         self.shapes.push(ReplyShape::One);
     }
 
-    /// Waits until the next request may be executed: for the batch's barrier, and for room in the
-    /// journal's next write. This may finish the batch, and append its replies to `output`.
-    async fn prepare(&mut self, server: &Server, protocol: &mut Protocol, output: &mut Vec<u8>) {
+    /// Waits until the next request may be executed: for the batch's turn and its barrier, and for
+    /// room in the journal's next write. This may finish the batch, and append its replies to
+    /// `output`.
+    async fn prepare(&mut self, server: &'a Server, protocol: &mut Protocol, output: &mut Vec<u8>) {
         loop {
             let needs_barrier = self.arrived.is_none();
             let arrived = *self.arrived.get_or_insert_with(std::time::Instant::now);
             if needs_barrier {
+                self.turn = Some(server.admit(arrived).await);
                 server.barrier(arrived).await;
             }
             // The journal has batches of its own, which all connections share.
-            if server.has_room() {
+            if !server.node.borrow().is_batch_full() {
                 return;
             }
             if self.shapes.is_empty() {
@@ -86,6 +92,7 @@ impl Batch {
                 // Finish the earlier requests first. The next operation may go to another node, and
                 // must not overtake them.
                 self.finish(server, protocol, output).await;
+                self.end_turn(server);
             }
         }
     }
@@ -129,6 +136,14 @@ impl Batch {
         }
         self.reply_bytes = 0;
         self.arrived = None;
+    }
+
+    /// Reports that the batch was answered, and lets the next one in.
+    fn end_turn(&mut self, server: &Server) {
+        if let Some(turn) = self.turn.take() {
+            turn.finish();
+            server.offer_turn();
+        }
     }
 }
 
@@ -211,7 +226,23 @@ pub async fn serve(
         // Send the replies if there are any. Otherwise wait for more input.
         let exchange = async {
             if !batch.shapes.is_empty() {
-                batch.finish(server, &mut protocol, &mut output).await;
+                // A client that has closed only its sending half still gets its replies.
+                let has_left = Cell::new(false);
+                let watch = async {
+                    abandoned(&mut stream, &mut read_ahead).await;
+                    has_left.set(true);
+                    server.handle_abandoned();
+                    core::future::pending().await
+                };
+                select! {
+                    biased;
+                    () = batch.finish(server, &mut protocol, &mut output) => {}
+                    () = watch => {}
+                }
+                if has_left.get() {
+                    batch.turn = None;
+                }
+                batch.end_turn(server);
                 stream.write_all(&output).await?;
                 output.clear();
                 return stream.flush().await;

@@ -17,6 +17,7 @@ use anyhow::Context;
 use node_io::Folder;
 use node_io::health::DirectoryWatch;
 use node_io::peer::Security;
+use server_kit::admission::{Admission, Turn};
 use server_kit::password::Password;
 use server_kit::port::{Port, Ticket};
 use server_kit::process;
@@ -40,11 +41,10 @@ const TICK: Duration = Duration::from_millis(50);
 /// A batch is sealed after this long, unless another change or a waiting peer causes a sync
 /// earlier.
 const SEAL_DELAY: Duration = Duration::from_millis(10);
-/// For this long after a client has given up, the node counts as overloaded.
+/// For this long after a client has given up, the newest requests go first.
 const OVERLOAD_TIME: Duration = Duration::from_secs(3);
-/// Under overload, clients fill a batch of the journal only this far. A peer whose batches are full
-/// reads about this much for each sync, so more would queue on the links, ahead of every barrier.
-const OVERLOAD_BATCH_BYTES: usize = 192 << 10;
+/// Under overload, a node takes as many batches at a time as it answers in this time.
+const TURN_TIME_MAX: Duration = Duration::from_millis(100);
 /// The first byte that a TLS client sends.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// How long a client may take to send that byte, and again to complete the handshake.
@@ -72,6 +72,10 @@ pub struct Server {
     barrier_passed: Queue,
     /// The requests that wait for room in the journal's next write.
     room: Queue,
+    /// Limits the batches in flight under overload.
+    admission: Admission,
+    /// The batches that wait for their turn.
+    turn_ended: Queue,
     /// When a client last gave up on a request that was waiting.
     last_abandoned: Cell<Option<Instant>>,
 }
@@ -106,20 +110,27 @@ impl Server {
         self.last_abandoned.set(Some(Instant::now()));
     }
 
-    /// Whether the journal's batch takes another request.
-    pub fn has_room(&self) -> bool {
-        let node = self.node.borrow();
-        let has_had_share = node.is_dirty() && node.storage.pending.len() >= OVERLOAD_BATCH_BYTES;
-        !(node.is_batch_full() || has_had_share && self.is_overloaded())
+    /// Returns when the node takes another batch of requests, which is at once unless it is
+    /// overloaded.
+    pub async fn admit(&self, arrived: Instant) -> Turn<'_> {
+        loop {
+            if let Some(turn) = self.admission.admit(Instant::now()) {
+                // There may be room for more.
+                self.offer_turn();
+                return turn;
+            }
+            self.turn_ended.wait(arrived).await;
+        }
     }
 
-    fn is_overloaded(&self) -> bool {
-        let last = self.last_abandoned.get();
-        last.is_some_and(|time| time.elapsed() < OVERLOAD_TIME)
+    /// Lets the next batch that waits for its turn try again.
+    pub fn offer_turn(&self) {
+        self.turn_ended.wake_one(self.order());
     }
 
     fn order(&self) -> Order {
-        if self.is_overloaded() {
+        let last = self.last_abandoned.get();
+        if last.is_some_and(|time| time.elapsed() < OVERLOAD_TIME) {
             Order::NewestFirst
         } else {
             Order::OldestFirst
@@ -203,6 +214,8 @@ impl Server {
     async fn tick(self: &Rc<Self>) -> anyhow::Result<()> {
         loop {
             peers::dial_new(self);
+            // A batch whose client has left passes no turn on.
+            self.offer_turn();
             self.peers.check(&mut self.node.borrow_mut());
             self.sync(Node::sync_with_compaction)?;
             sleep(TICK).await;
@@ -291,6 +304,8 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         next_barrier: Cell::new(1),
         barrier_passed: Queue::default(),
         room: Queue::default(),
+        admission: Admission::new(TURN_TIME_MAX),
+        turn_ended: Queue::default(),
         last_abandoned: Cell::new(None),
     });
     // The demo and the tests use this option, so that no node outlives its parent process.

@@ -5,9 +5,11 @@
 //! [`glob`] matches the patterns of `SCAN`, and [`parse`] reads sizes, times and addresses. The
 //! feature `port` adds a bounded port, a password for it, and a guard against HTTP requests. The
 //! feature `completions` adds shell completions, and `health` the option of `ok-to-stop`.
+//! [`admission`] limits the requests in flight under overload.
 
 #![forbid(unsafe_code)]
 
+pub mod admission;
 pub mod client;
 #[cfg(feature = "completions")]
 pub mod completions;

@@ -266,8 +266,9 @@ pub(super) async fn write(
 
     let mut next = source.next_chunk(node).await?;
     while let Some(data) = next {
-        let turn = chunks.is_empty().then(|| node.admission.admit(arrived));
-        let turn = turn.transpose()?;
+        // Only the first chunk is counted or refused, so an upload is never refused halfway.
+        let admit = || node.admission.admit(arrived).ok_or_else(slow_down);
+        let turn = chunks.is_empty().then(admit).transpose()?;
         let store = node.agent.store(&lease, data.clone());
         let hash = async move {
             // Hashing more than a block here would stall the other requests.
@@ -346,4 +347,11 @@ pub(super) async fn read(node: &Arc<Node>, mut reader: Reader) -> Result<Streami
     Ok(StreamingBlob::wrap(stream::iter([Ok(first)]).chain(
         stream::poll_fn(move |context| segments.poll_recv(context)),
     )))
+}
+
+fn slow_down() -> S3Error {
+    s3_error!(
+        SlowDown,
+        "more is written than the disks can store; slow down, or add servers"
+    )
 }
