@@ -198,7 +198,7 @@ pub async fn serve(
                 Err(why) => batch.refuse(why),
                 // Not a command of the connection itself, such as `AUTH`, so the node executes it.
                 Ok(None) => {
-                    if command::needs_barrier(request) {
+                    if command::is_keyed(request) {
                         select! {
                             biased;
                             () = batch.prepare(server, &mut protocol, &mut output) => {}

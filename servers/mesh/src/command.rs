@@ -27,7 +27,7 @@ const SCAN_COUNT: u32 = 100;
 /// The sections of `INFO` that include the only one of mesh.
 const SECTIONS: [&str; 4] = ["mesh", "default", "all", "everything"];
 /// The commands that read or write keys.
-const KEYED: [&str; 20] = [
+const KEYED: [&str; 21] = [
     "SET",
     "GET",
     "INCR",
@@ -46,17 +46,16 @@ const KEYED: [&str; 20] = [
     "UNLINK",
     "EXISTS",
     "SCAN",
+    "DBSIZE",
     "MESH.SIBLINGS",
     "MESH.DUMP",
 ];
 /// Other commands with a fixed number of arguments. The list serves only to choose an error text.
-const UNKEYED: [&str; 8] = [
+const UNKEYED: [&str; 6] = [
     "PING",
     "ECHO",
-    "SELECT",
     "READONLY",
     "READWRITE",
-    "DBSIZE",
     "MESH.NODES",
     "MESH.REMOVE",
 ];
@@ -85,7 +84,7 @@ pub enum ReplyShape {
 
 /// Whether a command reads or writes keys, and so has to wait for the [barrier](Node::barrier),
 /// which fetches the writes that other nodes have acknowledged.
-pub fn needs_barrier(request: Request<'_>) -> bool {
+pub fn is_keyed(request: Request<'_>) -> bool {
     let name = request.args.at(0).unwrap_or_default();
     KEYED
         .iter()
@@ -185,10 +184,8 @@ impl<'a> Call<'a> {
         let answer = match (self.name, count) {
             (b"PING", 0) => Answer::Status("PONG".into()),
             (b"PING" | b"ECHO", 1) => Answer::Value(Some(self.arg(1).to_vec())),
-            (b"SELECT", 1) if self.number(1)? != 0 => {
-                return Err("ERR DB index is out of range".into());
-            }
-            (b"SELECT", 1) | (b"READONLY" | b"READWRITE", 0) => Answer::Ok,
+            // Every node takes both reads and writes.
+            (b"READONLY" | b"READWRITE", 0) => Answer::Ok,
             // Libraries name themselves when they connect, and tools ask for help texts.
             (b"CLIENT", 2) if self.is_word(1, "SETNAME") => Answer::Ok,
             (b"CLIENT", 3) if self.is_word(1, "SETINFO") => Answer::Ok,

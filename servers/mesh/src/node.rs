@@ -435,7 +435,10 @@ fn complete_meta(
 ) -> anyhow::Result<Meta> {
     let is_in_mesh = stored.as_ref().is_some_and(|meta| !meta.is_joining());
     match start {
-        Start::Init => ensure!(!is_in_mesh, "it holds a node already; name an empty directory"),
+        Start::Init => ensure!(
+            !is_in_mesh,
+            "it holds a node already; name an empty directory"
+        ),
         // An empty directory may be a lost disk, whose mesh is only out of reach.
         Start::Resume => ensure!(
             is_in_mesh,

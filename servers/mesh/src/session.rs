@@ -1,22 +1,33 @@
-//! The state of one client's connection, and the commands that concern it: `AUTH`, `HELLO` and
-//! `QUIT`.
+//! The state of one client's connection, and the commands that concern it: `AUTH`, `HELLO`,
+//! `SELECT` and `QUIT`.
 //!
 //! [`client`](crate::client) passes every request to [`Session::handle`] first, which refuses all
 //! other commands until the client has authenticated.
+//!
+//! mesh has only database 0 and no transactions. Some clients go on after a refused `SELECT` or
+//! `MULTI`, so the session also refuses the commands that were meant for that database or that
+//! transaction.
 
 use resp::Protocol;
 use resp::decode::Request;
 use server_kit::password::{self, Password};
 
-use crate::command::ReplyShape;
+use crate::command::{self, ReplyShape};
 
 const NOAUTH: &str = "NOAUTH Authentication required.";
+const NO_DATABASE: &str = "ERR this connection's SELECT was refused; mesh has only database 0";
+const NO_TRANSACTIONS: &str =
+    "ERR mesh has no transactions, so it refuses all commands from MULTI to EXEC or DISCARD";
 
-/// The authentication state of one client.
+/// The state of one client.
 #[derive(Debug)]
 pub struct Session<'a> {
     password: Option<&'a Password>,
     is_authenticated: bool,
+    /// Whether the latest `SELECT` has asked for another database than 0.
+    lacks_database: bool,
+    /// Whether the client has sent `MULTI`, and no `EXEC` or `DISCARD` since.
+    is_in_transaction: bool,
 }
 
 impl<'a> Session<'a> {
@@ -26,6 +37,8 @@ impl<'a> Session<'a> {
         Self {
             password,
             is_authenticated,
+            lacks_database: false,
+            is_in_transaction: false,
         }
     }
 
@@ -34,12 +47,12 @@ impl<'a> Session<'a> {
         self.is_authenticated
     }
 
-    /// Handles `AUTH`, `HELLO` and `QUIT`, and returns the shape of the reply. Returns `None` for
+    /// Handles the commands of the connection, and returns the shape of the reply. Returns `None` for
     /// any other command, which the caller may then execute.
     ///
     /// # Errors
-    /// The error reply, if the command is malformed, the password is wrong, or the client has not
-    /// authenticated.
+    /// The error reply, if the command is malformed, the password is wrong, the client has not
+    /// authenticated, or the command depends on one that was refused.
     pub fn handle(&mut self, request: Request<'_>) -> Result<Option<ReplyShape>, String> {
         let arg = |index| request.args.at(index).unwrap_or_default();
         let is_command = |name: &str| arg(0).eq_ignore_ascii_case(name.as_bytes());
@@ -56,10 +69,41 @@ impl<'a> Session<'a> {
                 .map(|protocol| Some(ReplyShape::Hello(protocol)))
         } else if is_command("QUIT") {
             Ok(Some(ReplyShape::Quit))
-        } else if self.is_authenticated {
-            Ok(None)
         } else {
-            Err(NOAUTH.into())
+            // A refusal for lack of the password sticks too.
+            let handled = self.handle_scope(request);
+            if self.is_authenticated {
+                Ok(handled?)
+            } else {
+                Err(NOAUTH.into())
+            }
+        }
+    }
+
+    /// Handles the commands that choose a database or enclose a transaction, and refuses those that
+    /// fall into either.
+    fn handle_scope(&mut self, request: Request<'_>) -> Result<Option<ReplyShape>, &'static str> {
+        let name = request.args.at(0).unwrap_or_default();
+        let is_command = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+        if self.is_in_transaction && is_command("EXEC") {
+            self.is_in_transaction = false;
+            Err("EXECABORT mesh has no transactions, so none of the commands was executed")
+        } else if self.is_in_transaction && is_command("DISCARD") {
+            self.is_in_transaction = false;
+            Ok(Some(ReplyShape::AllOk(0)))
+        } else if self.is_in_transaction || is_command("MULTI") {
+            self.is_in_transaction = true;
+            Err(NO_TRANSACTIONS)
+        } else if is_command("SELECT") {
+            self.lacks_database = request.args.len() != 2 || request.args.at(1) != Some(b"0");
+            if self.lacks_database {
+                return Err("ERR DB index is out of range");
+            }
+            Ok(Some(ReplyShape::AllOk(0)))
+        } else if self.lacks_database && command::is_keyed(request) {
+            Err(NO_DATABASE)
+        } else {
+            Ok(None)
         }
     }
 

@@ -13,7 +13,11 @@ use crate::node::id;
 use crate::stored::{unpack, with_main_stack};
 
 fn open(disk: &SimulatedDirectory) -> anyhow::Result<Simulated> {
-    let start = if disk.files().is_empty() { Start::Init } else { Start::Resume };
+    let start = if disk.files().is_empty() {
+        Start::Init
+    } else {
+        Start::Resume
+    };
     Node::open(disk.clone(), id(1), "nowhere:1", start)
 }
 

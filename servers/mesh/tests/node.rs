@@ -18,7 +18,11 @@ pub(crate) fn id(number: u8) -> Id {
 /// Opens a node, which founds a mesh if it has no directory yet.
 pub(crate) fn open(directory: &Path, number: u8) -> Node {
     let directory = directory.join(number.to_string());
-    let start = if directory.exists() { Start::Resume } else { Start::Init };
+    let start = if directory.exists() {
+        Start::Resume
+    } else {
+        Start::Init
+    };
     open_as(&directory, number, start).unwrap()
 }
 

@@ -79,7 +79,10 @@ impl<D: Directory> Node<D> {
         let me = self.id.member();
         // The common case: this node is an up-to-date owner.
         if self.is_caught_up() && owners.contains(me) {
-            return Some(Route { node: self.id, is_stand_in: false });
+            return Some(Route {
+                node: self.id,
+                is_stand_in: false,
+            });
         }
 
         let is_responsive = |node: Id| node == self.id || self.reaches(node);
@@ -145,7 +148,10 @@ impl<D: Directory> Node<D> {
         if has_owner {
             best.map(|(_, route)| route)
         } else {
-            self.view().members.contains(me).then_some(Route { node: self.id, is_stand_in: true })
+            self.view().members.contains(me).then_some(Route {
+                node: self.id,
+                is_stand_in: true,
+            })
         }
     }
 }

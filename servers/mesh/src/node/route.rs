@@ -317,5 +317,4 @@ impl<D: Directory> Node<D> {
             .pending
             .insert(number, Pending { node, client, read });
     }
-
 }

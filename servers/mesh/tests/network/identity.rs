@@ -134,23 +134,21 @@ fn a_damaged_last_batch_lets_no_dot_be_used_twice() {
                 disk.put(&name, &file);
             }
         }
-        outcomes.push(
-            match Node::open(disk, id(1), "nowhere:1", Start::Resume) {
-                Err(error) => format!(
-                    "{} {}",
-                    error.to_string().contains("damaged"),
-                    network.ask(2, "key", Get)
-                ),
-                Ok(_) => {
-                    network.start(1);
-                    network.ask(1, "key", set("third"));
-                    network.calm();
-                    (1..=3)
-                        .map(|name| network.ask(name, "key", Siblings))
-                        .collect()
-                }
-            },
-        );
+        outcomes.push(match Node::open(disk, id(1), "nowhere:1", Start::Resume) {
+            Err(error) => format!(
+                "{} {}",
+                error.to_string().contains("damaged"),
+                network.ask(2, "key", Get)
+            ),
+            Ok(_) => {
+                network.start(1);
+                network.ask(1, "key", set("third"));
+                network.calm();
+                (1..=3)
+                    .map(|name| network.ask(name, "key", Siblings))
+                    .collect()
+            }
+        });
     }
     assert_eq!(outcomes, ["thirdthirdthird", "true second"]);
 }

@@ -144,6 +144,47 @@ async fn a_scan_returns_each_key_of_the_whole_mesh_once() {
     talk(&cluster, 0, "SCAN 0 -> -TRYAGAIN all owners").await;
 }
 
+/// Sends the lines of a script on one connection. Each is a request, an arrow, and the beginning of
+/// its reply.
+async fn converse(cluster: &Cluster, script: &str) {
+    let mut connection = Connection::open(cluster.address(0)).await.unwrap();
+    for line in script.trim().lines() {
+        let (request, expected) = line.split_once("->").unwrap();
+        let words = Vec::from_iter(request.split_whitespace());
+        let answer = connection.ask(&words).await.unwrap();
+        assert!(answer.starts_with(expected.trim()), "{request}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn after_a_refused_select_no_command_reaches_database_0() {
+    let script = "
+        SET key zero -> +OK
+        SELECT 1 -> -ERR DB index
+        SET key one -> -ERR this connection's SELECT was refused
+        GET key -> -ERR this connection's
+        DBSIZE -> -ERR this connection's
+        PING -> +PONG
+        SELECT 0 -> +OK
+        GET key -> zero
+        SELECT one -> -ERR
+        DEL key -> -ERR this connection's";
+    converse(&start(1).await, script).await;
+}
+
+#[tokio::test]
+async fn no_command_of_a_refused_transaction_is_executed() {
+    let script = "
+        MULTI -> -ERR mesh has no transactions
+        INCR count -> -ERR mesh has no transactions
+        EXEC -> -EXECABORT
+        multi -> -ERR mesh has no transactions
+        INCR count -> -ERR mesh has no transactions
+        DISCARD -> +OK
+        INCR count -> :1";
+    converse(&start(1).await, script).await;
+}
+
 #[tokio::test]
 async fn the_body_of_an_http_request_was_carried_out() {
     let cluster = start(1).await;

@@ -21,7 +21,10 @@ async fn only_init_founds_a_mesh() {
     for options in ["", "--join 127.0.0.1:1 --peer-announce 127.0.0.1:1"] {
         let served = Process::serve(root, &format!("--dir 1 --id 1 {options}")).await;
         let refusal = served.unwrap_err();
-        assert!(refusal.contains("holds no node") && refusal.contains("`mesh init`"), "{refusal}");
+        assert!(
+            refusal.contains("holds no node") && refusal.contains("`mesh init`"),
+            "{refusal}"
+        );
     }
 
     let node = Process::found(root, "1", "").await;

@@ -21,7 +21,10 @@ async fn start_released(count: usize) -> Cluster {
     let mut cluster = Cluster::start(Path::new(&released), 0).await.unwrap();
     // Releases up to 8 have no `init`. Their first node founds the mesh by joining itself.
     if let Err(error) = cluster.init() {
-        assert!(error.to_string().contains("unrecognized subcommand"), "{error}");
+        assert!(
+            error.to_string().contains("unrecognized subcommand"),
+            "{error}"
+        );
     }
     cluster.grow(count).await.unwrap();
     cluster
