@@ -207,7 +207,7 @@ pub(super) fn last_write(cell: &Cell) -> Result<Outcome> {
     let before = loop {
         let before = image(cell, node)?;
         cluster.verify([node])?;
-        // mesh acknowledges a write that one disk has, and nothing can repair the only copy.
+        // With slow peers mesh acknowledges a write with one copy, which nothing can repair.
         cluster.await_copies()?;
         node.signal(Signal::STOP)?;
         cell.until_true("the node is suspended", || node.is_suspended())?;
