@@ -44,7 +44,7 @@ const SEAL_DELAY: Duration = Duration::from_millis(10);
 /// For this long after a client has given up, the newest requests go first.
 const OVERLOAD_TIME: Duration = Duration::from_secs(3);
 /// Under overload, a node takes as many batches at a time as it answers in this time.
-const TURN_TIME_MAX: Duration = Duration::from_millis(100);
+const TURN_TIME_MAX: Duration = Duration::from_millis(250);
 /// The first byte that a TLS client sends.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// How long a client may take to send that byte, and again to complete the handshake.
