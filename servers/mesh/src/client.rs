@@ -115,8 +115,8 @@ impl<'a> Batch<'a> {
             .sum::<usize>();
     }
 
-    /// Waits for the answers of other nodes, for the local sync and for the copies, and then appends
-    /// the replies to `output`. The batch is empty afterwards.
+    /// Waits for the answers of other nodes, for the local sync and for the copies, and then
+    /// appends the replies to `output`. The batch is empty afterwards.
     async fn finish(&mut self, server: &Server, protocol: &mut Protocol, output: &mut Vec<u8>) {
         // Send the forwarded operations before waiting for their answers.
         server.release();

@@ -4,7 +4,8 @@
 //! The path of a write: [`client`] reads it, and [`command`] splits it into operations. The
 //! [`node`] has [`value`] update the key's CRDT, puts the new state into the [`store`] and the
 //! [`storage`]. When the journal is synced, [`peers`] sends the change to the other owners in the
-//! [`roster`], and then the client is answered. [`repair`] recovers the changes that are lost on the way.
+//! [`roster`], and then the client is answered. [`repair`] recovers the changes that are lost on
+//! the way.
 //!
 //! # Terms
 //!

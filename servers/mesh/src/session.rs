@@ -47,8 +47,8 @@ impl<'a> Session<'a> {
         self.is_authenticated
     }
 
-    /// Handles the commands of the connection, and returns the shape of the reply. Returns `None` for
-    /// any other command, which the caller may then execute.
+    /// Handles the commands of the connection, and returns the shape of the reply. Returns `None`
+    /// for any other command, which the caller may then execute.
     ///
     /// # Errors
     /// The error reply, if the command is malformed, the password is wrong, the client has not

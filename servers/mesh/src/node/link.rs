@@ -78,8 +78,8 @@ pub struct Link {
     write_answers: Vec<u8>,
     /// Answers to durable writes, oldest first, with the barrier that carries their copies.
     copying: VecDeque<(u64, Vec<u8>)>,
-    /// Whether a frame in `staged` is worth a sync of its own, because a node waits for it. The copies
-    /// of writes do not count, because a barrier follows them.
+    /// Whether a frame in `staged` is worth a sync of its own, because a node waits for it. The
+    /// copies of writes do not count, because a barrier follows them.
     is_staged_awaited: bool,
     /// Whether a node waits for a frame in `held`.
     is_held_awaited: bool,

@@ -427,3 +427,28 @@ async fn a_client_that_sends_too_much_can_finish_and_is_told_the_limit() {
         assert!(reply.contains(limit), "{reply}");
     }
 }
+
+#[tokio::test]
+async fn after_clients_have_given_up_the_patient_ones_are_all_answered() {
+    let cluster = start_with(2, &["--peer-wait", "60000"]).await;
+    cluster.cut(&[1]);
+    // The barrier waits for the silent node, so these make the node limit its batches.
+    for _ in 0..3 {
+        let mut stream = TcpStream::connect(cluster.address(0)).await.unwrap();
+        stream.write_all(b"GET n\r\n").await.unwrap();
+        stream.shutdown().await.unwrap();
+        stream.read_to_end(&mut Vec::new()).await.unwrap();
+    }
+    let mut clients = Vec::new();
+    for _ in 0..20 {
+        let mut client = Connection::open(cluster.address(0)).await.unwrap();
+        client.push([&b"INCR"[..], b"n"].into_iter());
+        client.send().await.unwrap();
+        clients.push(client);
+    }
+    for client in &mut clients {
+        let answer = client.receive(|it| it.to_string()).await.unwrap();
+        assert!(answer.starts_with(':'), "{answer}");
+    }
+    talk(&cluster, 0, "GET n -> 20").await;
+}
