@@ -83,6 +83,8 @@ pub struct Node<D = Folder> {
     pub links: BTreeMap<Id, Link>,
     /// Makes requests wait for the writes of other nodes, and writes for their own copies.
     pub barrier: Barrier,
+    /// Whether the data directory was deleted or moved, so that a restart may not find a write.
+    pub is_directory_lost: bool,
     /// The placement of keys, derived from the roster in `meta`.
     owners: Owners,
     /// How often this node has changed a key since it started.
@@ -140,6 +142,7 @@ impl<D: Directory> Node<D> {
             storage,
             links: BTreeMap::new(),
             barrier: Barrier::new(Duration::from_secs(1)),
+            is_directory_lost: false,
             owners,
             changes: 0,
             is_dirty: false,

@@ -211,8 +211,9 @@ impl Server {
     }
 
     /// Does the periodic work. Returns only with an error.
-    async fn tick(self: &Rc<Self>) -> anyhow::Result<()> {
+    async fn tick(self: &Rc<Self>, watch: &DirectoryWatch) -> anyhow::Result<()> {
         loop {
+            self.node.borrow_mut().is_directory_lost = watch.is_deleted();
             peers::dial_new(self);
             // A batch whose client has left passes no turn on.
             self.offer_turn();
@@ -241,7 +242,6 @@ fn open(
     let folder = Folder::open(&options.dir)?;
     let _legacy_lock = legacy::lock(&options.dir)?;
 
-    // A mesh has no readiness, so the watch only logs.
     let watch = DirectoryWatch::start(&folder)?;
     let mut node = Node::open(folder, options.id, address, start)?;
     node.barrier.timeout = Duration::from_millis(options.peer_wait.into()).into();
@@ -291,7 +291,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let start = contact.map_or(Start::Resume, |_| Start::Join);
 
     let opened = open(&options, &announced, start, security);
-    let (node, peers, _watch) =
+    let (node, peers, watch) =
         opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
 
     let server = Rc::new(Server {
@@ -334,7 +334,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let syncing = spawn_local(async move { syncing.keep_syncing().await });
     select! {
         failed = syncing => failed?,
-        failed = server.tick() => failed,
+        failed = server.tick(&watch) => failed,
         failed = serving => failed,
         failed = peers::accept(&server, peer_port) => failed,
         _ = signals.next() => server.close(),

@@ -248,6 +248,13 @@ impl<D: Directory> Node<D> {
         if let Err(why) = self.check_admitted() {
             return Answer::Error(why.into());
         }
+        if self.is_directory_lost && operation.is_write() {
+            let id = self.id;
+            return Answer::Error(format!(
+                "ERR the data directory of node {id} was deleted or moved; move it back, or take a \
+                 backup and replace that node"
+            ));
+        }
         if self.storage.is_full() && operation.may_grow() {
             let id = self.id;
             return Answer::Error(format!(

@@ -81,6 +81,23 @@ async fn after_sigterm_the_journal_is_closed() {
     assert_eq!(found, node_io::journal::Recovery::Closed);
 }
 
+#[tokio::test]
+async fn a_node_without_its_directory_reads_but_takes_no_write() {
+    let root = tempfile::tempdir().unwrap();
+    let node = Process::found(root.path(), "1", "").await;
+    set(&node, "value").await;
+    for (from, to, answer) in [
+        ("1", "moved", "-ERR the data directory"),
+        ("moved", "1", "+OK"),
+    ] {
+        fs::rename(root.path().join(from), root.path().join(to)).unwrap();
+        while !node.ask(&["SET", "other", "1"]).await.starts_with(answer) {
+            sleep(Duration::from_millis(100)).await;
+        }
+        assert_eq!(node.ask(&["GET", "key"]).await, "value");
+    }
+}
+
 /// Starts a new node, and returns its first warning that mentions `--join`.
 fn warning_about_join(options: &str) -> String {
     let root = tempfile::tempdir().unwrap();
