@@ -6,7 +6,7 @@
 use core::net::SocketAddr;
 use std::path::PathBuf;
 
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use node_io::peer::Security;
 use node_io::tls::{Files, Tls};
 use server_kit::parse;
@@ -17,7 +17,7 @@ use crate::storage::PROGRAM;
 /// How a node is run.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// The data directory. It is created if it is missing.
+    /// The data directory. Unless it holds a node, this one needs --join.
     #[arg(long, value_name = "DIRECTORY")]
     pub dir: PathBuf,
     /// A number from 1 to 16 that no other node of the mesh has ever had.
@@ -32,14 +32,12 @@ pub struct Options {
     /// Where other nodes reach this one, if not at --peer-listen.
     #[arg(long, value_name = "HOST:PORT")]
     pub peer_announce: Option<String>,
-    /// Bootstrap a new mesh if the directory is empty.
-    #[arg(long, conflicts_with = "join")]
-    pub bootstrap: bool,
-    /// The --peer-listen of any node of the mesh, for the first start.
+    /// The --peer-listen of another node of the mesh, for the first start.
     #[arg(long, value_name = "HOST:PORT")]
     pub join: Option<String>,
-    /// How long requests wait for the writes that another node has acknowledged. With 0 they do not
-    /// wait, and a client has to keep to one node to read its own writes.
+    /// How long requests wait for another node, to fetch its writes or to give it theirs. With 0
+    /// they do not wait: a write is acknowledged when one node has it, and a client has to keep to
+    /// one node to read its own writes.
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 1000, value_parser = milliseconds)]
     pub peer_wait: u32,
     /// A file whose first line is the password that clients have to give.
@@ -106,8 +104,7 @@ impl Options {
         );
 
         for address in self.peer_announce.iter().chain(&self.join) {
-            let is_valid = parse::host_and_port(address).is_ok();
-            ensure!(is_valid, "{address} is not HOST:PORT");
+            parse::address(address).map_err(|why| anyhow!("{address} is no address: {why}"))?;
         }
         Ok(())
     }

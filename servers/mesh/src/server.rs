@@ -17,6 +17,7 @@ use anyhow::Context;
 use node_io::Folder;
 use node_io::health::DirectoryWatch;
 use node_io::peer::Security;
+use server_kit::admission::{Admission, Turn};
 use server_kit::password::Password;
 use server_kit::port::{Port, Ticket};
 use server_kit::process;
@@ -40,11 +41,10 @@ const TICK: Duration = Duration::from_millis(50);
 /// A batch is sealed after this long, unless another change or a waiting peer causes a sync
 /// earlier.
 const SEAL_DELAY: Duration = Duration::from_millis(10);
-/// For this long after a client has given up, the node counts as overloaded.
+/// For this long after a client has given up, the newest requests go first.
 const OVERLOAD_TIME: Duration = Duration::from_secs(3);
-/// Under overload, clients fill a batch of the journal only this far. A peer whose batches are full
-/// reads about this much for each sync, so more would queue on the links, ahead of every barrier.
-const OVERLOAD_BATCH_BYTES: usize = 192 << 10;
+/// Under overload, a node takes as many batches at a time as it answers in this time.
+const TURN_TIME_MAX: Duration = Duration::from_millis(250);
 /// The first byte that a TLS client sends.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// How long a client may take to send that byte, and again to complete the handshake.
@@ -72,6 +72,10 @@ pub struct Server {
     barrier_passed: Queue,
     /// The requests that wait for room in the journal's next write.
     room: Queue,
+    /// Limits the batches in flight under overload.
+    admission: Admission,
+    /// The batches that wait for their turn.
+    turn_ended: Queue,
     /// When a client last gave up on a request that was waiting.
     last_abandoned: Cell<Option<Instant>>,
 }
@@ -106,27 +110,34 @@ impl Server {
         self.last_abandoned.set(Some(Instant::now()));
     }
 
-    /// Whether the journal's batch takes another request.
-    pub fn has_room(&self) -> bool {
-        let node = self.node.borrow();
-        let has_had_share = node.is_dirty() && node.storage.pending.len() >= OVERLOAD_BATCH_BYTES;
-        !(node.is_batch_full() || has_had_share && self.is_overloaded())
+    /// Returns when the node takes another batch of requests, which is at once unless it is
+    /// overloaded.
+    pub async fn admit(&self, arrived: Instant) -> Turn<'_> {
+        loop {
+            if let Some(turn) = self.admission.admit(Instant::now()) {
+                // There may be room for more.
+                self.offer_turn();
+                return turn;
+            }
+            self.turn_ended.wait(arrived).await;
+        }
     }
 
-    fn is_overloaded(&self) -> bool {
-        let last = self.last_abandoned.get();
-        last.is_some_and(|time| time.elapsed() < OVERLOAD_TIME)
+    /// Lets the next batch that waits for its turn try again.
+    pub fn offer_turn(&self) {
+        self.turn_ended.wake_one(self.order());
     }
 
     fn order(&self) -> Order {
-        if self.is_overloaded() {
+        let last = self.last_abandoned.get();
+        if last.is_some_and(|time| time.elapsed() < OVERLOAD_TIME) {
             Order::NewestFirst
         } else {
             Order::OldestFirst
         }
     }
 
-    /// Returns when the writes that other nodes have acknowledged by now have arrived.
+    /// Returns when this node and its peers have exchanged the writes that are durable by now.
     pub async fn barrier(&self, arrived: Instant) {
         let barrier = self.node.borrow_mut().barrier.request();
         if barrier > 0 {
@@ -200,9 +211,12 @@ impl Server {
     }
 
     /// Does the periodic work. Returns only with an error.
-    async fn tick(self: &Rc<Self>) -> anyhow::Result<()> {
+    async fn tick(self: &Rc<Self>, watch: &DirectoryWatch) -> anyhow::Result<()> {
         loop {
+            self.node.borrow_mut().is_directory_lost = watch.is_deleted();
             peers::dial_new(self);
+            // A batch whose client has left passes no turn on.
+            self.offer_turn();
             self.peers.check(&mut self.node.borrow_mut());
             self.sync(Node::sync_with_compaction)?;
             sleep(TICK).await;
@@ -228,7 +242,6 @@ fn open(
     let folder = Folder::open(&options.dir)?;
     let _legacy_lock = legacy::lock(&options.dir)?;
 
-    // A mesh has no readiness, so the watch only logs.
     let watch = DirectoryWatch::start(&folder)?;
     let mut node = Node::open(folder, options.id, address, start)?;
     node.barrier.timeout = Duration::from_millis(options.peer_wait.into()).into();
@@ -270,24 +283,16 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         .peer_announce
         .clone()
         .unwrap_or(peer_address.to_string());
-    // A node that is told to join its own address bootstraps, so all nodes can be given the same
-    // --join.
+    // A node's own address is no contact. So all nodes can be given the same --join.
     let contact = options
         .join
         .as_deref()
         .filter(|address| *address != announced);
-    let start = contact.map_or(Start::Bootstrap, |_| Start::Join);
+    let start = contact.map_or(Start::Resume, |_| Start::Join);
 
     let opened = open(&options, &announced, start, security);
-    let (node, peers, _watch) =
+    let (node, peers, watch) =
         opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
-    if contact.is_none() && node.is_blank() && !options.bootstrap {
-        let remedy = match options.join {
-            Some(_) => "--join is its own address, so to join a mesh give that of another node",
-            None => "say so with --bootstrap, or give --join",
-        };
-        tracing::warn!("this node begins a new mesh; {remedy}");
-    }
 
     let server = Rc::new(Server {
         node: RefCell::new(node),
@@ -299,6 +304,8 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         next_barrier: Cell::new(1),
         barrier_passed: Queue::default(),
         room: Queue::default(),
+        admission: Admission::new(TURN_TIME_MAX),
+        turn_ended: Queue::default(),
         last_abandoned: Cell::new(None),
     });
     // The demo and the tests use this option, so that no node outlives its parent process.
@@ -327,7 +334,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let syncing = spawn_local(async move { syncing.keep_syncing().await });
     select! {
         failed = syncing => failed?,
-        failed = server.tick() => failed,
+        failed = server.tick(&watch) => failed,
         failed = serving => failed,
         failed = peers::accept(&server, peer_port) => failed,
         _ = signals.next() => server.close(),
