@@ -1,13 +1,8 @@
 //! Routing: this node executes an operation if it has the key, and otherwise forwards it.
 //!
-//! The reachable nodes are ranked by how likely they are to have the latest state of the key. If
-//! the chosen node is lost, a read is routed again. A write is not, because it may have taken
-//! effect.
-//!
-//! A node is *new* until it has first caught up with all members, and may lack its keys until then.
-//! Its *settled* set holds the members that it has caught up with. It is *current* if it has also
-//! caught up since it last started or was cut off. The [crate documentation](crate#terms) defines
-//! owner, barrier and repair.
+//! The module `rank` chooses the node. If that node is lost, a read is routed again. A write is
+//! not, because it may have taken effect. The [crate documentation](crate#terms) defines owner,
+//! barrier and repair.
 //!
 //! `command` calls `Node::perform` and `Node::scan` for clients. This module also executes the
 //! requests that peers have forwarded.
@@ -19,9 +14,9 @@ use node_io::Directory;
 use replication_core::{Duration, Instant, MemberSet};
 use tokio::sync::oneshot;
 
-use super::{Link, Node, decode_own_message};
+use super::{Node, decode_own_message};
 use crate::frame::{Bytes, Message};
-use crate::roster::{COPIES, Id};
+use crate::roster::Id;
 use crate::scan::{Items, Scan};
 use crate::value::{Answer, KeyContext, Operation};
 
@@ -33,7 +28,8 @@ const READ_BYTES_GUESS: usize = 16 << 10;
 /// The answer to an operation, or the channel on which another node's answer will arrive.
 #[derive(Debug)]
 pub enum Outcome {
-    /// The local answer. Send it only when the node is [synced](Node::is_dirty).
+    /// The local answer. Send it only when the node is [synced](Node::is_dirty), and a
+    /// [change](Node::changes) only after a further barrier.
     Here(Answer),
     /// A forwarded write. If the sender is dropped, the other node was lost, and the write may have
     /// taken effect.
@@ -75,21 +71,6 @@ pub(super) struct Pending {
     read: Option<Vec<u8>>,
 }
 
-/// How well a node can answer for a key, from best to worst.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Rank {
-    /// An owner that has caught up.
-    Current,
-    /// An owner that has had the key, but may have missed writes.
-    Behind,
-    /// A node that has caught up once. It may be a former owner that still has the key.
-    Established,
-    /// A node of any of the ranks above that is slow to answer. Only a new node waits for it.
-    Slow,
-    /// A new node that owns the key.
-    New,
-}
-
 impl Forwards {
     pub(super) fn new(last_number: u64) -> Self {
         Self {
@@ -119,12 +100,12 @@ impl<D: Directory> Node<D> {
     /// have acknowledged if the client has waited for the [`barrier`](Self::barrier).
     pub fn perform(&mut self, key: &[u8], operation: Operation<'_>) -> Outcome {
         let hash = Key::of(key);
-        let node = match self.route(hash, self.view().known) {
-            Some(node) if node == self.id => {
+        let node = match self.target(hash, &operation) {
+            Ok(node) if node == self.id => {
                 return Outcome::Here(self.perform_here(hash, key, &operation));
             }
-            Some(node) => node,
-            None => return Outcome::Here(removed()),
+            Ok(node) => node,
+            Err(why) => return Outcome::Here(Answer::Error(why.into())),
         };
 
         let (client, receiver) = oneshot::channel();
@@ -140,38 +121,12 @@ impl<D: Directory> Node<D> {
     /// Begins one step of a scan at this node and at all peers that answer. Returns one outcome for
     /// each node, for [`combine`](crate::scan::combine).
     ///
-    /// # Errors
-    /// The reply for the client, if keys could be missed.
-    pub fn scan(
-        &mut self,
-        cursor: u64,
-        count: u32,
-        items: Items<'_>,
-    ) -> Result<Vec<Outcome>, String> {
-        let peers: Vec<Id> = self
-            .links
-            .keys()
-            .copied()
-            .filter(|peer| self.reaches(*peer))
-            .collect();
-        let nodes = peers.iter().chain([&self.id]);
-        let asked: MemberSet = nodes.clone().map(|node| node.member()).collect();
-
-        // A new node has not received its keys yet, so it cannot stand in for other owners.
-        let is_new = |node: &&Id| {
-            let (settled, _) = self.progress_of(**node);
-            settled.is_empty()
-        };
-        let new_nodes: MemberSet = nodes.filter(is_new).map(|node| node.member()).collect();
-        let members = self.view().members - new_nodes;
-
-        // As long as fewer members are missing than a key has owners, every key has an owner among
-        // the nodes that are asked.
-        let missing = members - asked;
-        if !missing.is_empty() && missing.len() >= COPIES.min(members.len()) {
-            return Err("TRYAGAIN all owners of some keys are unreachable; see MESH.NODES".into());
-        }
-
+    /// It misses the keys of unreachable nodes. [`check_keys_reached`](Self::check_keys_reached)
+    /// tells whether there can be any.
+    pub fn scan(&mut self, cursor: u64, count: u32, items: Items<'_>) -> Vec<Outcome> {
+        let asked = self.reached();
+        let peers = self.links.keys().filter(|id| asked.contains(id.member()));
+        let peers: Vec<Id> = peers.copied().collect();
         let scan = Scan {
             cursor,
             count,
@@ -192,7 +147,7 @@ impl<D: Directory> Node<D> {
                 .insert(number, Pending { node, client, read });
             outcomes.push(Outcome::Read(receiver));
         }
-        Ok(outcomes)
+        outcomes
     }
 
     /// Answers the requests of peers whose barrier has passed, and repeats reads that are stuck.
@@ -251,12 +206,12 @@ impl<D: Directory> Node<D> {
             };
 
             let hash = Key::of(key.0);
-            match self.route(hash, self.view().known) {
-                Some(node) if node == self.id => {
+            match self.target(hash, &operation) {
+                Ok(node) if node == self.id => {
                     _ = client.send(self.perform_here(hash, key.0, &operation))
                 }
-                Some(node) => self.forward(node, (hash, key.0), operation, client),
-                None => _ = client.send(removed()),
+                Ok(node) => self.forward(node, (hash, key.0), operation, client),
+                Err(why) => _ = client.send(Answer::Error(why.into())),
             }
         }
     }
@@ -271,6 +226,7 @@ impl<D: Directory> Node<D> {
         }
 
         let (_, frame) = link.requests.pop_front()?;
+        let changes = self.changes;
         let answer = match decode_own_message(&frame)? {
             Message::Forward(number, key, operation) => {
                 Message::Answer(number, self.perform_here(Key::of(key.0), key.0, &operation))
@@ -278,12 +234,27 @@ impl<D: Directory> Node<D> {
             Message::Scan(number, scan) => Message::Answer(number, self.scan_here(&scan)),
             _ => return None,
         };
-        self.links.get_mut(&peer)?.send_answer(&answer);
+        let link = self.links.get_mut(&peer)?;
+        if self.changes == changes {
+            link.send_answer(&answer);
+        } else {
+            link.send_write_answer(&answer);
+        }
         Some(())
     }
 
     /// Executes an operation on this node's own records.
     fn perform_here(&mut self, hash: Key, key: &[u8], operation: &Operation<'_>) -> Answer {
+        if let Err(why) = self.check_admitted() {
+            return Answer::Error(why.into());
+        }
+        if self.is_directory_lost && operation.is_write() {
+            let id = self.id;
+            return Answer::Error(format!(
+                "ERR the data directory of node {id} was deleted or moved; move it back, or take a \
+                 backup and replace that node"
+            ));
+        }
         if self.storage.is_full() && operation.may_grow() {
             let id = self.id;
             return Answer::Error(format!(
@@ -312,16 +283,12 @@ impl<D: Directory> Node<D> {
         answer
     }
 
-    /// Whether this node has yet to catch up for the first time.
-    fn is_new(&self) -> bool {
-        self.meta.settled.is_empty()
-    }
-
     /// Runs this node's part of a scan. It lists the keys for which it is the best of the asked
     /// nodes.
     fn scan_here(&self, scan: &Scan<'_>) -> Answer {
         scan.run(&self.store, |hash| {
-            self.route(hash, scan.asked) == Some(self.id)
+            let route = self.route(hash, scan.asked);
+            route.is_some_and(|route| route.node == self.id)
         })
     }
 
@@ -357,91 +324,4 @@ impl<D: Directory> Node<D> {
             .pending
             .insert(number, Pending { node, client, read });
     }
-
-    /// Returns the members that `node` has caught up with, and whether it is current. `node` must
-    /// be this node or a peer whose link is open.
-    fn progress_of(&self, node: Id) -> (MemberSet, bool) {
-        match self.links.get(&node).and_then(|link| link.status) {
-            Some(status) => (status.settled, status.is_current),
-            // This node has no link to itself.
-            None => (self.meta.settled, self.is_current),
-        }
-    }
-
-    /// Returns the best of the reachable `candidates` for the key with this `hash`, by [`Rank`].
-    ///
-    /// If no owner is reachable, the result is this node, which then keeps a write until it can
-    /// hand it over. A removed node returns `None` instead.
-    fn route(&self, hash: Key, candidates: MemberSet) -> Option<Id> {
-        let owners = self.owners.of(hash);
-        let me = self.id.member();
-        // The common case: this node is an up-to-date owner.
-        if self.is_caught_up() && owners.contains(me) {
-            return Some(self.id);
-        }
-
-        let is_responsive = |node: Id| node == self.id || self.reaches(node);
-        // A new node cannot answer reads itself, so it also considers slow peers.
-        let is_worth_waiting_for =
-            |node: &Id| self.is_new() && self.links.get(node).is_some_and(Link::is_open);
-        let is_reachable = |node: &Id| {
-            candidates.contains(node.member())
-                && (is_responsive(*node) || is_worth_waiting_for(node))
-        };
-
-        // The best node so far with its rank, and whether any usable node owns the key.
-        let mut best = None;
-        let mut has_owner = false;
-        for node in self.owners.in_order(hash).filter(is_reachable) {
-            let (settled, is_current) = self.progress_of(node);
-            let member = node.member();
-            let is_owner = owners.contains(member);
-            // After a change of the roster, an owner is only sure to have the key if it also owned
-            // it among the members that it last caught up with.
-            let has_key = is_owner
-                && (settled == self.view().members
-                    || self.owners.among(hash, settled).contains(member));
-            let is_new = settled.is_empty();
-            let rank = if !is_responsive(node) {
-                if is_new {
-                    continue;
-                }
-                Rank::Slow
-            } else if has_key && is_current {
-                Rank::Current
-            } else if has_key {
-                Rank::Behind
-            } else if !is_new {
-                Rank::Established
-            } else if is_owner {
-                Rank::New
-            } else {
-                continue;
-            };
-
-            has_owner |= is_owner;
-            // On a tie, this node prefers itself only if it has the key. Otherwise the first node
-            // in the key's order wins. All nodes must make that same choice, because a node that is
-            // not an owner gets no copies of the writes that others take.
-            let is_better = |(best_rank, _)| {
-                rank < best_rank || (rank == best_rank && has_key && node == self.id)
-            };
-            if best.is_none_or(is_better) {
-                best = Some((rank, node));
-            }
-        }
-
-        if has_owner {
-            best.map(|(_, node)| node)
-        } else {
-            self.view().members.contains(me).then_some(self.id)
-        }
-    }
-}
-
-/// The answer of a removed node that reaches no owner of the key.
-fn removed() -> Answer {
-    Answer::Error(
-        "TRYAGAIN this node is removed and reaches no owner of the key; use another node".into(),
-    )
 }
