@@ -3,6 +3,7 @@
 mod backups;
 mod catalog;
 mod comparison;
+mod first_state;
 mod fixtures;
 mod health;
 mod isolation;

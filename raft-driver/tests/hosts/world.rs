@@ -6,6 +6,7 @@ use std::ops::{Deref, DerefMut, RangeInclusive};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use raft_driver::GroupId;
 use raft_driver::server::host::{Builder, Host, Placement, Replica};
 use raft_driver::server::{Context, Handle, Settings, StateMachine, Status};
 use raft_driver::testing::Hosts;
@@ -35,6 +36,9 @@ pub(super) struct Data {
     pub(super) numbers: Vec<u64>,
     pub(super) kept: Vec<String>,
     applied: u64,
+    /// Stands for a configuration, which no command changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) first: Option<u64>,
     /// Only the snapshots of the next release have this.
     #[serde(flatten)]
     added: Option<Added>,
@@ -55,6 +59,8 @@ pub(super) struct Outside {
     pub(super) numbers: BTreeMap<(u64, String), u32>,
     /// The replicas that fail at their next command.
     pub(super) broken: BTreeSet<u32>,
+    /// If this is set, each state in memory is opened with another first state.
+    pub(super) next_first: Option<u64>,
     /// The hosts that run the next release from their next start on.
     pub(super) upgraded: BTreeSet<u64>,
     /// The host whose snapshots differ from those of the others, once they have a number.
@@ -64,6 +70,7 @@ pub(super) struct Outside {
 pub(super) struct Ledger<const ON_DISK: bool = false> {
     pub(super) data: Data,
     number: u32,
+    owner: Option<GroupId>,
     is_upgraded: bool,
     is_faulty: bool,
     outside: Arc<Mutex<Outside>>,
@@ -75,9 +82,15 @@ impl<const ON_DISK: bool> Ledger<ON_DISK> {
         move |replica| {
             let (mut locked, number) = (outside.lock().unwrap(), replica.number());
             (locked.numbers).insert((replica.host(), replica.group().into()), number);
+            let mut data = locked.disks.get(&number).cloned().unwrap_or_default();
+            if let Some(first) = locked.next_first.as_mut().filter(|_| !ON_DISK) {
+                *first += 1;
+                data.first = Some(*first);
+            }
             Ok(Ledger {
-                data: locked.disks.get(&number).cloned().unwrap_or_default(),
+                data,
                 number,
+                owner: None,
                 is_upgraded: locked.upgraded.contains(&replica.host()),
                 is_faulty: locked.faulty_host == Some(replica.host()),
                 outside: Arc::clone(&outside),
@@ -121,6 +134,15 @@ impl<const ON_DISK: bool> StateMachine for Ledger<ON_DISK> {
 
     fn applied_index(&self) -> Option<u64> {
         ON_DISK.then_some(self.data.applied)
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.owner
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.owner = Some(cluster);
+        Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {

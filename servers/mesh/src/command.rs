@@ -24,8 +24,10 @@ pub const REPLY_LEN_MAX: usize = 64 << 20;
 pub const TOO_LARGE: &str = "ERR the reply is too large; ask for fewer keys";
 /// The default `COUNT` of a `SCAN`. It is higher than in Redis, because each step asks all nodes.
 const SCAN_COUNT: u32 = 100;
+/// The sections of `INFO` that include the only one of mesh.
+const SECTIONS: [&str; 4] = ["mesh", "default", "all", "everything"];
 /// The commands that read or write keys.
-const KEYED: [&str; 20] = [
+const KEYED: [&str; 21] = [
     "SET",
     "GET",
     "INCR",
@@ -44,17 +46,16 @@ const KEYED: [&str; 20] = [
     "UNLINK",
     "EXISTS",
     "SCAN",
+    "DBSIZE",
     "MESH.SIBLINGS",
     "MESH.DUMP",
 ];
 /// Other commands with a fixed number of arguments. The list serves only to choose an error text.
-const UNKEYED: [&str; 8] = [
+const UNKEYED: [&str; 6] = [
     "PING",
     "ECHO",
-    "SELECT",
     "READONLY",
     "READWRITE",
-    "DBSIZE",
     "MESH.NODES",
     "MESH.REMOVE",
 ];
@@ -83,7 +84,7 @@ pub enum ReplyShape {
 
 /// Whether a command reads or writes keys, and so has to wait for the [barrier](Node::barrier),
 /// which fetches the writes that other nodes have acknowledged.
-pub fn needs_barrier(request: Request<'_>) -> bool {
+pub fn is_keyed(request: Request<'_>) -> bool {
     let name = request.args.at(0).unwrap_or_default();
     KEYED
         .iter()
@@ -169,11 +170,7 @@ impl<'a> Call<'a> {
                 return Ok(ReplyShape::AllOk(count / 2));
             }
             (b"SCAN", 1..) => return self.scan(count),
-            (b"MESH.DUMP", 1) => {
-                return self
-                    .scan_step(COUNT_MAX, Items::Records)
-                    .map(ReplyShape::Records);
-            }
+            (b"MESH.DUMP", 1 | 2) => return self.dump(count),
             _ => return self.without_key(count),
         };
 
@@ -187,15 +184,23 @@ impl<'a> Call<'a> {
         let answer = match (self.name, count) {
             (b"PING", 0) => Answer::Status("PONG".into()),
             (b"PING" | b"ECHO", 1) => Answer::Value(Some(self.arg(1).to_vec())),
-            (b"SELECT", 1) if self.number(1)? != 0 => {
-                return Err("ERR DB index is out of range".into());
+            // Every node takes both reads and writes.
+            (b"READONLY" | b"READWRITE", 0) => Answer::Ok,
+            // Libraries name themselves when they connect, and tools ask for help texts.
+            (b"CLIENT", 2) if self.is_word(1, "SETNAME") => Answer::Ok,
+            (b"CLIENT", 3) if self.is_word(1, "SETINFO") => Answer::Ok,
+            (b"COMMAND", _) if count == 0 || self.is_word(1, "DOCS") => Answer::List(Vec::new()),
+            (b"CLIENT" | b"COMMAND", 1..) => {
+                return Err(format!("ERR unknown subcommand '{}'", self.quote(1)));
             }
-            (b"SELECT", 1) | (b"READONLY" | b"READWRITE", 0) => Answer::Ok,
-            // Libraries send `CLIENT SETNAME` or `SETINFO` when they connect, and tools `COMMAND`.
-            (b"CLIENT", 2..) if self.arg(1).to_ascii_uppercase().starts_with(b"SET") => Answer::Ok,
-            (b"COMMAND", _) => Answer::List(Vec::new()),
-            (b"DBSIZE", 0) => Answer::Integer(self.node.store.live() as i64),
-            (b"INFO", _) => Answer::Value(Some(info(self.node, self.peers).into_bytes())),
+            (b"DBSIZE", 0) => Answer::Integer(self.node.count_keys()? as i64),
+            (b"INFO", _) => {
+                // As in Redis, a section that does not exist is empty.
+                let has_ours = |index| SECTIONS.iter().any(|name| self.is_word(index, name));
+                let is_asked = count == 0 || (1..=count).any(has_ours);
+                let text = is_asked.then(|| info(self.node, self.peers));
+                Answer::Value(Some(text.unwrap_or_default().into_bytes()))
+            }
             (b"MESH.NODES", 0) => Answer::List(nodes(self.node).map(String::into_bytes).collect()),
             (b"MESH.REMOVE", 1) => {
                 let id = Id::try_from(u8::try_from(self.number(1)?).unwrap_or(0));
@@ -230,8 +235,20 @@ impl<'a> Call<'a> {
                 _ => return Err("ERR syntax error".into()),
             }
         }
+        self.node.check_keys_reached()?;
         self.scan_step(count, Items::Keys { pattern, type_name })
             .map(ReplyShape::Keys)
+    }
+
+    /// Executes `MESH.DUMP cursor [PARTIAL]` with `arg_count` arguments.
+    fn dump(&mut self, arg_count: usize) -> Result<ReplyShape, String> {
+        if arg_count == 1 {
+            self.node.check_writes_reached()?;
+        } else if !self.is_word(2, "PARTIAL") {
+            return Err("ERR syntax error".into());
+        }
+        self.scan_step(COUNT_MAX, Items::Records)
+            .map(ReplyShape::Records)
     }
 
     /// Begins one step of a scan at the cursor in the first argument, and returns the number of
@@ -242,7 +259,7 @@ impl<'a> Call<'a> {
             .and_then(|text| text.parse().ok());
         let mut outcomes = self
             .node
-            .scan(cursor.ok_or("ERR invalid cursor")?, count, items)?;
+            .scan(cursor.ok_or("ERR invalid cursor")?, count, items);
         let nodes = outcomes.len();
         self.outcomes.append(&mut outcomes);
         Ok(nodes)
@@ -250,8 +267,7 @@ impl<'a> Call<'a> {
 
     /// The error for an unknown command, or for a wrong number of arguments.
     fn usage_error(&self) -> String {
-        let typed = self.arg(0);
-        let typed = typed[..typed.len().min(64)].escape_ascii();
+        let typed = self.quote(0);
         let mut commands = KEYED.iter().chain(&UNKEYED);
         if commands.any(|known| known.as_bytes() == self.name) {
             format!("ERR wrong number of arguments for '{typed}' command")
@@ -292,6 +308,17 @@ impl<'a> Call<'a> {
     /// The argument at `index`, where 0 is the command's name. Empty if there is none.
     fn arg(&self, index: usize) -> &'a [u8] {
         self.request.args.at(index).unwrap_or_default()
+    }
+
+    /// Whether the argument at `index` is this word, in any case.
+    fn is_word(&self, index: usize, word: &str) -> bool {
+        self.arg(index).eq_ignore_ascii_case(word.as_bytes())
+    }
+
+    /// The start of the argument at `index`, for an error reply.
+    fn quote(&self, index: usize) -> String {
+        let typed = self.arg(index);
+        typed[..typed.len().min(64)].escape_ascii().to_string()
     }
 
     /// Parses the argument at `index` as an integer.

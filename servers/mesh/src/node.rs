@@ -17,9 +17,11 @@
 //! are written with a later batch.
 
 mod barrier;
+mod coverage;
 mod hello;
 mod link;
 mod persist;
+mod rank;
 mod receive;
 mod route;
 mod sweep;
@@ -55,13 +57,15 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const REPLACE: &str = "run MESH.REMOVE for its id at another node, and start it with a new --id, \
                        an empty directory and --join";
 
-/// How a node behaves as long as it knows no other node.
+/// What the caller of [`Node::open`] expects in the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// It forms a mesh of its own.
-    Bootstrap,
-    /// It asks to be added to an existing mesh.
+    /// No node. It gets the first node of a new mesh.
+    Init,
+    /// A node of a mesh, or else it gets one that asks to be added to an existing mesh.
     Join,
+    /// A node of a mesh.
+    Resume,
 }
 
 /// The state of a node.
@@ -77,10 +81,14 @@ pub struct Node<D = Folder> {
     pub storage: Storage<D>,
     /// The state of each connected peer.
     pub links: BTreeMap<Id, Link>,
-    /// Makes requests wait for the writes that other nodes have acknowledged.
+    /// Makes requests wait for the writes of other nodes, and writes for their own copies.
     pub barrier: Barrier,
+    /// Whether the data directory was deleted or moved, so that a restart may not find a write.
+    pub is_directory_lost: bool,
     /// The placement of keys, derived from the roster in `meta`.
     owners: Owners,
+    /// How often this node has changed a key since it started.
+    changes: u64,
     /// Whether a change of this node is not durable yet.
     is_dirty: bool,
     /// Whether the last batch holds a change of this node, which one more batch must seal.
@@ -92,6 +100,8 @@ pub struct Node<D = Folder> {
     is_current: bool,
     /// While the disk is full, when to check for free space next.
     next_disk_check: Option<Instant>,
+    /// While the members refuse this node, the node whose expulsion it has missed.
+    missed_expulsion: Option<Id>,
     /// Why the node must stop.
     failure: Option<String>,
     /// The SWIM failure detector.
@@ -108,7 +118,8 @@ impl<D: Directory> Node<D> {
     /// Opens the node in `directory`, or creates one. Other nodes reach it at `address`.
     ///
     /// # Errors
-    /// The directory cannot be used, is damaged, or belongs to a node with another id.
+    /// The directory cannot be used, is damaged, belongs to a node with another id, or is not as
+    /// `start` expects.
     pub fn open(directory: D, id: Id, address: &str, start: Start) -> anyhow::Result<Self> {
         let complete =
             |contents: &mut Contents| complete_meta(contents.meta.take(), id, address, start);
@@ -131,11 +142,14 @@ impl<D: Directory> Node<D> {
             storage,
             links: BTreeMap::new(),
             barrier: Barrier::new(Duration::from_secs(1)),
+            is_directory_lost: false,
             owners,
+            changes: 0,
             is_dirty: false,
             is_unsealed: false,
             has_position: false,
             next_disk_check: None,
+            missed_expulsion: None,
             failure: None,
             swim: Box::new(Swim::new(Instant::ZERO, id.number(), [], config, random(1))),
             // Request numbers start at random, so that a late answer to an earlier run of the
@@ -218,6 +232,7 @@ impl<D: Directory> Node<D> {
         lost.into_iter().for_each(|peer| self.disconnect(peer));
 
         self.watch_disk(now);
+        self.update_admission();
         self.update_progress();
         self.barrier.advance(now, &mut self.links);
         self.advance_forwards(now);
@@ -273,13 +288,18 @@ impl<D: Directory> Node<D> {
         self.is_current && self.meta.settled == self.view().members
     }
 
-    /// Whether this node is in sync with `peer`: their last comparison found no difference, the
-    /// peer has sent all records that this node lacked, and no strays are left to hand over.
+    /// Whether this node is in sync with `peer`: each has received the records that it lacked, and
+    /// no strays are left to hand over. Writes in flight do not count.
     ///
-    /// The comparison alone is not enough. It can end before the peer's first repair does, and
-    /// until then this node forwards its requests.
+    /// A comparison without a difference is not enough. It can end before the peer's first repair
+    /// does, and until then this node forwards its requests.
     pub fn is_in_sync_with(&self, peer: Id) -> bool {
-        let is_in_sync = |link: &Link| link.repair.is_in_sync && link.has_sent_all(self.view());
+        let is_in_sync = |link: &Link| {
+            // A node with a full disk discards what it receives, and is not current.
+            let keeps_up = self.is_current && link.status.is_some_and(|status| status.is_current);
+            let has_ours = link.repair.is_in_sync || (link.repair.is_delivered && keeps_up);
+            has_ours && link.has_sent_all(self.view())
+        };
         self.links.get(&peer).is_some_and(is_in_sync) && !self.is_handing_over()
     }
 
@@ -329,9 +349,8 @@ impl<D: Directory> Node<D> {
     /// `Meta::settled` if those include all members.
     fn update_progress(&mut self) {
         let view = self.view();
-        let is_joining = self.meta.settled.is_empty() && self.meta.roster.is_alone();
         let is_behind = self.links.values().any(|link| !link.has_sent_all(view));
-        if is_joining || is_behind || self.storage.is_full() {
+        if self.meta.is_joining() || is_behind || self.storage.is_full() {
             return;
         }
 
@@ -417,6 +436,21 @@ fn complete_meta(
     address: &str,
     start: Start,
 ) -> anyhow::Result<Meta> {
+    let is_in_mesh = stored.as_ref().is_some_and(|meta| !meta.is_joining());
+    match start {
+        Start::Init => ensure!(
+            !is_in_mesh,
+            "it holds a node already; name an empty directory"
+        ),
+        // An empty directory may be a lost disk, whose mesh is only out of reach.
+        Start::Resume => ensure!(
+            is_in_mesh,
+            "it holds no node; give --join with the address of another node, and a new --id if \
+             the directory was lost; only for a new mesh, run `mesh init` once"
+        ),
+        Start::Join => {}
+    }
+
     let mut meta = stored.unwrap_or(Meta::new(id, Roster::default(), MemberSet::EMPTY));
     let fresh = Entry::new(address)?;
     let own = meta.roster.0.entry(id).or_insert(fresh);
@@ -428,17 +462,12 @@ fn complete_meta(
         own.address = (own.address.0 + 1, address.into());
     }
 
-    // Until the node knows another one, each start decides again whether it bootstraps or joins.
-    if meta.roster.is_alone() {
-        // Any further entries are the ids that a restore has reserved.
-        ensure!(
-            start == Start::Bootstrap || meta.roster.0.len() == 1,
-            "it holds a restored mesh, which cannot join another; leave out --join"
-        );
-        (meta.settled, meta.cluster) = match start {
-            Start::Bootstrap => (MemberSet::single(id.member()), Some(meta.incarnation())),
-            Start::Join => (MemberSet::EMPTY, None),
-        };
+    if start == Start::Init {
+        meta.settled = MemberSet::single(id.member());
+    }
+    // A mesh takes its id from the node that has founded or restored it.
+    if meta.roster.is_alone() && !meta.is_joining() {
+        meta.cluster = Some(meta.incarnation());
     }
     Ok(meta)
 }

@@ -22,7 +22,7 @@ use crate::server::prelude::*;
 use crate::server::report::error::{catch_panic, invalid_data, invalid_input};
 use crate::server::state::lossy;
 use crate::server::storage::backup::Backup;
-use crate::server::storage::{Storage, kept};
+use crate::server::storage::{Storage, first_state, kept};
 use crate::server::{Error, Stop};
 
 /// The cause of a snapshot's failure if the file is intact, and the state machine cannot load it
@@ -60,6 +60,8 @@ pub(crate) enum Task {
     Digest(Hasher, LogIndex),
     /// Removes the snapshots up to this index, except the listed ones.
     Prune(LogIndex, Vec<Snapshot>),
+    /// Removes the first state, on which no log builds any more.
+    RemoveFirstState,
 }
 
 /// The worker of the save job. It holds the job's input and its output.
@@ -114,6 +116,8 @@ impl Saver {
                 self.digested = Some((index, hashes));
             }
             Some(Task::Prune(last, needed)) => self.prune(last, &needed),
+            // A file that cannot be removed now is removed after the next start.
+            Some(Task::RemoveFirstState) => drop(first_state::remove(&mut self.storage, None)),
             None => {}
         }
     }
@@ -159,6 +163,27 @@ impl Saver {
         })?;
         file::publish(&mut self.storage, CHECKED, &file_of(&name))?;
         Ok(name)
+    }
+
+    /// Writes a [first state](first_state) to `file`, and reads it back. No log is dropped for it,
+    /// so it gets its name before the check, which saves two syncs. After a failure the caller
+    /// replaces the file.
+    pub(crate) fn save_first_state(&mut self, export: Export, file: &str) -> io::Result<()> {
+        unchanged(self.read_back_bytes_max, || {
+            let mut writer = Writer::new(SAVED);
+            let roster = Roster::default();
+            export(
+                EntryId::ZERO,
+                &roster,
+                &mut writer.stream(&mut self.storage),
+            )?;
+            let size = writer.size();
+            writer.finish(&mut self.storage, file)?;
+            if size <= self.read_back_bytes_max {
+                self.read_back(&self.storage, file)?;
+            }
+            Ok(())
+        })
     }
 
     /// Checks that the state machine can load a file.

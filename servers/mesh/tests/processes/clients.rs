@@ -144,6 +144,47 @@ async fn a_scan_returns_each_key_of_the_whole_mesh_once() {
     talk(&cluster, 0, "SCAN 0 -> -TRYAGAIN all owners").await;
 }
 
+/// Sends the lines of a script on one connection. Each is a request, an arrow, and the beginning of
+/// its reply.
+async fn converse(cluster: &Cluster, script: &str) {
+    let mut connection = Connection::open(cluster.address(0)).await.unwrap();
+    for line in script.trim().lines() {
+        let (request, expected) = line.split_once("->").unwrap();
+        let words = Vec::from_iter(request.split_whitespace());
+        let answer = connection.ask(&words).await.unwrap();
+        assert!(answer.starts_with(expected.trim()), "{request}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn after_a_refused_select_no_command_reaches_database_0() {
+    let script = "
+        SET key zero -> +OK
+        SELECT 1 -> -ERR DB index
+        SET key one -> -ERR this connection's SELECT was refused
+        GET key -> -ERR this connection's
+        DBSIZE -> -ERR this connection's
+        PING -> +PONG
+        SELECT 0 -> +OK
+        GET key -> zero
+        SELECT one -> -ERR
+        DEL key -> -ERR this connection's";
+    converse(&start(1).await, script).await;
+}
+
+#[tokio::test]
+async fn no_command_of_a_refused_transaction_is_executed() {
+    let script = "
+        MULTI -> -ERR mesh has no transactions
+        INCR count -> -ERR mesh has no transactions
+        EXEC -> -EXECABORT
+        multi -> -ERR mesh has no transactions
+        INCR count -> -ERR mesh has no transactions
+        DISCARD -> +OK
+        INCR count -> :1";
+    converse(&start(1).await, script).await;
+}
+
 #[tokio::test]
 async fn the_body_of_an_http_request_was_carried_out() {
     let cluster = start(1).await;
@@ -229,6 +270,7 @@ async fn only_clients_with_the_password_are_served_and_idle_ones_make_room() {
         ],
     )
     .await;
+    cluster.init().unwrap();
     cluster.add().await.unwrap();
     let mut trusted = Connection::open(cluster.address(0)).await.unwrap();
     assert_eq!(
@@ -384,4 +426,29 @@ async fn a_client_that_sends_too_much_can_finish_and_is_told_the_limit() {
         let reply = exchange(&cluster, format!("{start}{rest}").as_bytes()).await;
         assert!(reply.contains(limit), "{reply}");
     }
+}
+
+#[tokio::test]
+async fn after_clients_have_given_up_the_patient_ones_are_all_answered() {
+    let cluster = start_with(2, &["--peer-wait", "60000"]).await;
+    cluster.cut(&[1]);
+    // The barrier waits for the silent node, so these make the node limit its batches.
+    for _ in 0..3 {
+        let mut stream = TcpStream::connect(cluster.address(0)).await.unwrap();
+        stream.write_all(b"GET n\r\n").await.unwrap();
+        stream.shutdown().await.unwrap();
+        stream.read_to_end(&mut Vec::new()).await.unwrap();
+    }
+    let mut clients = Vec::new();
+    for _ in 0..20 {
+        let mut client = Connection::open(cluster.address(0)).await.unwrap();
+        client.push([&b"INCR"[..], b"n"].into_iter());
+        client.send().await.unwrap();
+        clients.push(client);
+    }
+    for client in &mut clients {
+        let answer = client.receive(|it| it.to_string()).await.unwrap();
+        assert!(answer.starts_with(':'), "{answer}");
+    }
+    talk(&cluster, 0, "GET n -> 20").await;
 }
