@@ -27,7 +27,7 @@
 //! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
 //! that made it: see `admission.rs`. *Start* and *count* form the sequence number of a forwarded
 //! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added. Further
-//! bytes are ignored, and servers add some to 2 and 5: see `server/replica/first_state/statement.rs`.
+//! bytes are ignored, and servers add some to 2 and 5: see `server/replica/first_state.rs`.
 
 use heapless::VecView;
 use quorum::NodeId;

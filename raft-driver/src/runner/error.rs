@@ -93,7 +93,8 @@ pub enum Error<D, L> {
         bytes: usize,
     },
     /// The state cannot be read from its snapshot, or from its stored first state. Install firmware
-    /// of the version that wrote it or a later one, implement `upgrade`, or simplify the state's type.
+    /// of the version that wrote it or a later one, implement `upgrade`, or simplify the state's
+    /// type.
     UnreadableState,
     /// A committed command cannot be read. Update this node's firmware.
     UnreadableCommand {

@@ -173,8 +173,8 @@ impl<P: Server> Builder<P> {
     /// supervisor once the cluster has grown.
     ///
     /// The node stores its first state, and restores it if a later start passes another. Members
-    /// whose first states differ [form no cluster](super::Waiting::FirstStatesDiffer). To begin with
-    /// the data of one node, use [`start`](Self::start) and [`Handle::create_cluster`].
+    /// whose first states differ [form no cluster](super::Waiting::FirstStatesDiffer). To begin
+    /// with the data of one node, use [`start`](Self::start) and [`Handle::create_cluster`].
     ///
     /// # Errors
     ///

@@ -144,8 +144,8 @@ impl<S: StateMachine> App for Typed<S> {
         self.cluster = Some(cluster);
         // The default `set_owner` stores nothing.
         if self.state.applied_index().is_some() && self.state.owner().is_none() {
-            let why = "the state has an `applied_index` and keeps no `owner`, so the node would not \
-                       notice the state of another cluster; implement `owner` and `set_owner`";
+            let why = "the state has an `applied_index` and keeps no `owner`, so the node would \
+                       not notice the state of another cluster; implement `owner` and `set_owner`";
             return Err(Stop::State(why.into()));
         }
         Ok(())

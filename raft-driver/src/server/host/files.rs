@@ -3,8 +3,8 @@
 //! `replica-N.`, without that prefix.
 //!
 //! Replicas list their files often, and the directory may have tens of thousands. So the host lists
-//! it once, and keeps the names in memory. Most replicas have one file, which is their first state or
-//! a snapshot.
+//! it once, and keeps the names in memory. Most replicas have one file, which is their first state
+//! or a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Result;
