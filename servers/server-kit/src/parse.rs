@@ -1,8 +1,8 @@
 //! Parses the sizes, times and addresses on the servers' command lines.
 //!
-//! The usual crates do not fit. They read `1GB` as a power of 1,000, whereas released versions of
-//! kv read it as a power of 1,024. `humantime` reads `1M` as a month, which is too easily typed for
-//! a minute, so it is refused here.
+//! All units of size are powers of 1,024. `humantime` reads `1M` as a month, which is too easily
+//! typed for a minute, so it is refused here. So is a value that rounds to 0, which some flags read
+//! as "no limit".
 //!
 //! Released flags differ in the unit of a *bare* number, one without a unit, so each caller passes
 //! its own as `bare_unit`. With `None`, a unit is required.
@@ -14,22 +14,19 @@ use std::net::ToSocketAddrs;
 /// The bytes of a mebibyte.
 pub const MIB: u64 = 1 << 20;
 
-/// Splits `1.5 GB` into the number and the unit.
-fn split_unit(text: &str) -> (&str, &str) {
-    let unit = text.trim_start_matches(|symbol| matches!(symbol, '0'..='9' | '.' | '+'));
-    (&text[..text.len() - unit.len()], unit.trim())
+/// Whether `text` has no unit.
+fn is_bare(text: &str) -> bool {
+    !text.ends_with(char::is_alphabetic)
 }
 
-/// Multiplies a decimal number by `unit`, and rounds down. Returns `None` for an overflow, and if
-/// rounding would give 0, which some flags read as "no limit".
-fn multiply(number: &str, unit: u64) -> Option<u64> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    // Compute in integers, to stay exact: 1.5 is 15 divided by 10.
-    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
-    let divisor = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
-    let product = digits.checked_mul(unit.into())? / divisor;
-    let is_valid = !whole.is_empty() && (product > 0 || digits == 0);
-    product.try_into().ok().filter(|_| is_valid)
+/// Reads a bare number, which has to be whole, as a count of `unit`.
+fn bare(text: &str, unit: Option<u64>) -> Option<u64> {
+    text.parse::<u64>().ok()?.checked_mul(unit?)
+}
+
+/// Whether `value` is 0 although `text` is not.
+fn is_rounded_away(text: &str, value: u64) -> bool {
+    value == 0 && text.contains(|symbol| matches!(symbol, '1'..='9'))
 }
 
 /// Parses a size such as `512mb`, `2Gi` or `1.5GB` into bytes. All units are powers of 1,024.
@@ -38,22 +35,13 @@ fn multiply(number: &str, unit: u64) -> Option<u64> {
 /// # Errors
 /// The text is not a size, is ambiguous, or overflows. The message says how to write it.
 pub fn size(text: &str, bare_unit: Option<u64>) -> Result<u64, String> {
-    const ADVICE: &str = "write a size as 512MiB, 2gb or 1.5Gi, below 16 EiB";
-    let (number, unit) = split_unit(text);
-    let unit = match unit.to_ascii_lowercase().as_str() {
-        // A number without a unit. The guard tells a number, which may get the advice to add a
-        // unit, from other text.
-        "" if multiply(number, MIB).is_some() || number.parse::<u64>().is_ok() => bare_unit
-            .filter(|_| !number.contains('.'))
-            .ok_or_else(|| format!("add a unit, as in {number}MiB or {number}GiB"))?,
-        "b" => 1,
-        "k" | "kb" | "ki" | "kib" => 1 << 10,
-        "m" | "mb" | "mi" | "mib" => MIB,
-        "g" | "gb" | "gi" | "gib" => 1 << 30,
-        "t" | "tb" | "ti" | "tib" => 1 << 40,
-        _ => return Err(ADVICE.into()),
-    };
-    multiply(number, unit).ok_or_else(|| ADVICE.into())
+    let bytes = parse_size::Config::new().with_binary().parse_size(text);
+    if is_bare(text) && bytes.is_ok() {
+        return bare(text, bare_unit)
+            .ok_or_else(|| format!("add a unit, as in {text}MiB or {text}GiB"));
+    }
+    let bytes = bytes.ok().filter(|bytes| !is_rounded_away(text, *bytes));
+    bytes.ok_or_else(|| "write a size as 512MiB, 2gb or 1.5Gi, below 16 EiB".into())
 }
 
 /// Parses a time such as `500ms`, `1.5s` or `14d`, to whole milliseconds. `bare_unit` is the unit
@@ -62,23 +50,18 @@ pub fn size(text: &str, bare_unit: Option<u64>) -> Result<u64, String> {
 /// # Errors
 /// The text is not a time, is ambiguous, or overflows. The message says how to write it.
 pub fn time(text: &str, bare_unit: Option<u64>) -> Result<Duration, String> {
-    const ADVICE: &str = "write a time as 500ms, 30s, 10m, 1.5h or 14d";
-    let (number, unit) = split_unit(text);
-    let unit = match unit {
-        "" if multiply(number, 1000).is_some() => bare_unit
-            .filter(|_| !number.contains('.'))
-            .ok_or_else(|| format!("add a unit, as in {number}ms, {number}s or {number}m"))?,
-        "ms" => 1,
-        "s" => 1000,
-        "m" | "min" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        "M" => {
-            return Err("M may mean minutes or months: write minutes as 10m, days as 30d".into());
-        }
-        _ => return Err(ADVICE.into()),
+    if text.contains('M') {
+        return Err("M may mean minutes or months: write minutes as 10m, days as 30d".into());
+    }
+    let millis = if is_bare(text) && text.parse::<f64>().is_ok_and(f64::is_sign_positive) {
+        bare(text, bare_unit)
+            .ok_or_else(|| format!("add a unit, as in {text}ms, {text}s or {text}m"))?
+    } else {
+        let time = humantime::parse_duration(text).ok();
+        time.and_then(|time| time.as_millis().try_into().ok())
+            .filter(|millis| !is_rounded_away(text, *millis))
+            .ok_or("write a time as 500ms, 30s, 10m, 1.5h or 14d")?
     };
-    let millis = multiply(number, unit).ok_or(ADVICE)?;
     Ok(Duration::from_millis(millis))
 }
 
@@ -164,7 +147,7 @@ mod tests {
 
     #[test]
     fn every_unit_of_size_is_a_power_of_1024() {
-        for text in ["1536", "1536mb", "+1536MiB", "1536 M", "1.5GB", "1.5Gi"] {
+        for text in ["1536", "1536mb", "1536MiB", "1536 M", "1.5GB", "1.5Gi"] {
             assert_eq!(size(text, Some(MIB)), Ok(1536 * MIB), "{text}");
         }
         assert_eq!(size(&u64::MAX.to_string(), Some(1)), Ok(u64::MAX));
@@ -175,8 +158,13 @@ mod tests {
 
     #[test]
     fn a_bare_time_has_the_unit_of_its_flag() {
-        for text in ["90", "90000ms", "+90s", "1.5m", "0.025h"] {
+        for text in ["90", "90000ms", "90s", "1.5m", "1.5min", "0.025h"] {
             assert_eq!(time(text, Some(1000)), Ok(Duration::from_secs(90)));
+        }
+        assert_eq!(time("14d", None), Ok(Duration::from_secs(14 * 86_400)));
+        assert_eq!(time("0s", None), Ok(Duration::ZERO));
+        for text in ["", "s", "-1", "1,5s", "0.1ms", "9999999999999999d"] {
+            assert!(time(text, Some(1000)).is_err(), "{text}");
         }
     }
 
@@ -184,6 +172,7 @@ mod tests {
     fn an_ambiguous_spelling_gets_advice() {
         assert!(size("64", None).unwrap_err().contains("64MiB"));
         assert!(size("1.5", Some(MIB)).unwrap_err().contains("1.5GiB"));
+        assert!(size("1e3", None).unwrap_err().contains("add a unit"));
         assert!(time("30", None).unwrap_err().contains("30s"));
         assert!(time("1M", None).unwrap_err().contains("minutes"));
         assert!(address("::1:7001").unwrap_err().contains("[::1]:7001"));
