@@ -31,12 +31,10 @@ fn read_greeting(connection: &mut Connection, stream: &mut TcpStream) {
     }
 }
 
-/// Dials `node` as a peer that reads this version of messages, and answers when it is dialled in
-/// turn. Returns why the node has refused the peer's own connection, if it has.
-fn meet(node: &Node, id: u64, messages: u8) -> Option<Closed> {
+/// Dials `node` as the process of a peer that listens at `listener`.
+fn dial(node: &Node, id: u64, listener: &TcpListener) -> (Peers, Connection, TcpStream) {
     let group = u64::from_str_radix(&node.field("raft_group").unwrap(), 16).unwrap();
     let identity = Greeting::new("kv", Some(ClusterId::new(group)), NodeId::new(id), 1).identity;
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let settings = Settings::new(&listener.local_addr().unwrap().to_string());
     let peers = Peers::new(identity, settings, History::default(), 1).unwrap();
 
@@ -44,7 +42,13 @@ fn meet(node: &Node, id: u64, messages: u8) -> Option<Closed> {
     let mut dialled = Dialer::new(&peers, None).connect(Instant::now(), node.peer, &hello);
     let mut outgoing = TcpStream::connect(node.peer).unwrap();
     greet_without_release(&mut dialled, &mut outgoing);
+    (peers, dialled, outgoing)
+}
 
+/// Dials `node` as a peer that reads this version of messages, and answers when it is dialled in
+/// turn. Returns why the node has refused the peer's own connection, if it has.
+fn meet(node: &Node, id: u64, messages: u8, listener: &TcpListener) -> Option<Closed> {
+    let (peers, mut dialled, mut outgoing) = dial(node, id, listener);
     let (mut incoming, remote) = listener.accept().unwrap();
     let mut accepted = Connection::incoming(Instant::now(), &peers, remote);
     read_greeting(&mut accepted, &mut incoming);
@@ -59,6 +63,10 @@ fn meet(node: &Node, id: u64, messages: u8) -> Option<Closed> {
     dialled.closed().cloned()
 }
 
+fn listen() -> TcpListener {
+    TcpListener::bind("127.0.0.1:0").unwrap()
+}
+
 fn wait_for_full_stop(node: &Node, peer: &str) {
     wait_until("the refusal", || {
         let is_refusal = |line: &str| line.contains(peer) && line.contains("full stop");
@@ -69,12 +77,37 @@ fn wait_for_full_stop(node: &Node, peer: &str) {
 #[test]
 fn release_5_is_refused_in_both_directions_and_release_8_is_accepted() {
     let node = Node::alone("raft");
-    assert_eq!(meet(&node, 8, 4), None);
+    assert_eq!(meet(&node, 8, 4, &listen()), None);
     assert!(!node.log().contains("full stop"));
 
-    assert_says(meet(&node, 5, 3).unwrap().to_string(), "full stop");
+    let refusal = meet(&node, 5, 3, &listen()).unwrap();
+    assert_says(refusal.to_string(), "full stop");
     wait_for_full_stop(&node, "node 5 at ");
     wait_for_full_stop(&node, "it says that it is node 5");
+}
+
+/// A hello that counts ends the pause between dials, and changes the address that is dialled. The
+/// address shows that without a clock.
+#[test]
+fn a_further_hello_of_a_refused_process_causes_no_dial() {
+    let node = Node::alone("raft");
+    let [first, second] = [listen(), listen()];
+    assert!(meet(&node, 5, 3, &first).is_some());
+
+    let (_, mut dialled, mut outgoing) = dial(&node, 5, &second);
+    read_greeting(&mut dialled, &mut outgoing);
+    assert_says(dialled.closed().unwrap().to_string(), "full stop");
+
+    // One dial may have begun before that hello, but the next one has not.
+    for listener in [&first, &second] {
+        listener.set_nonblocking(true).unwrap();
+    }
+    for _ in 0..2 {
+        wait_until("a dial", || {
+            assert!(second.accept().is_err(), "the hello has counted");
+            first.accept().is_ok()
+        });
+    }
 }
 
 #[test]

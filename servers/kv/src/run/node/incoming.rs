@@ -34,28 +34,12 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
         return connection.refuse("its handshake is not valid for kv").await;
     };
 
-    // A hello ends the pause before this node's next dial, and old releases do the same. So a
-    // process that is known to be too old must not count, or the two would dial without a pause.
+    if let Err(reason) = check_release(&node, connection.peer(), &hello).await {
+        return connection.refuse(reason).await;
+    }
+
     let peer = hello.from.node;
-    let process = connection.peer().process;
-    let known = node
-        .links()
-        .find(peer)
-        .and_then(|it| it.known_welcome(process));
-    if let Some(Err(reason)) = known.map(Welcome::check) {
-        return connection.refuse(reason).await;
-    }
-
-    // A node sends only on connections that it has dialled, so a new peer needs a task for that.
-    if let Some(link) = node.handle_hello(&hello) {
-        spawn_local(outgoing::run(Rc::clone(&node), peer, link));
-    }
-
-    // The link is the engine's record of the peer. It counts the connections from that peer.
-    let link = node.links().find(peer).cloned();
-    if let Err(reason) = check_release(&node, connection.peer(), link.as_deref()).await {
-        return connection.refuse(reason).await;
-    }
+    let link = note_hello(&node, &hello);
     connection.accept(&Welcome::OWN.encode());
     if let Some(link) = &link {
         link.incoming.update(|count| count + 1);
@@ -78,14 +62,25 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
     }
 }
 
+/// Records a peer's hello, which also ends the pause before this node's next dial. Returns the
+/// engine's record of the peer, which counts the connections from it.
+fn note_hello(node: &Rc<Node>, hello: &Hello) -> Option<Rc<Link>> {
+    // A node sends only on connections that it has dialled, so a new peer needs a task for that.
+    let peer = hello.from.node;
+    if let Some(link) = node.handle_hello(hello) {
+        spawn_local(outgoing::run(Rc::clone(node), peer, link));
+    }
+    node.links().find(peer).cloned()
+}
+
 /// Checks that a dialer's release can work with this one, before any of its frames is read.
 ///
 /// A hello of a release before 9 shows no version, so this waits for the same process to answer
 /// this node's own hello. Those releases answer at once, so no two nodes wait for each other.
 async fn check_release(
-    node: &Node,
+    node: &Rc<Node>,
     dialer: &Greeting,
-    link: Option<&Link>,
+    hello: &Hello,
 ) -> Result<(), &'static str> {
     const UNKNOWN: &str = "the dialer cannot be dialled in turn, so its release is not known; \
                            check the address that it announces";
@@ -93,8 +88,18 @@ async fn check_release(
         return Ok(());
     }
 
-    // This outlasts a dead connection to the dialer's previous process, but not the handshake.
-    let wait = node.network.peers.settings().timeout * 3 / 2;
-    let welcome = timeout(wait, link.ok_or(UNKNOWN)?.welcome_of(dialer.process)).await;
-    welcome.or(Err(UNKNOWN))?.check()
+    let link = node.links().find(hello.from.node).cloned();
+    let welcome = match link.and_then(|link| link.known_welcome(dialer.process)) {
+        // The hello must not count yet. A refused process would otherwise end this node's pause,
+        // and be dialled, which ends its own: the two would dial each other without any pause.
+        Some(welcome) => welcome,
+        None => {
+            let link = note_hello(node, hello).ok_or(UNKNOWN)?;
+            // This outlasts a dead connection to the previous process, but not the handshake.
+            let wait = node.network.peers.settings().timeout * 3 / 2;
+            let welcome = timeout(wait, link.welcome_of(dialer.process)).await;
+            welcome.or(Err(UNKNOWN))?
+        }
+    };
+    welcome.check()
 }
