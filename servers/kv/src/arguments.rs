@@ -14,7 +14,7 @@ use clocks::Duration;
 use kv::admin::recover::Consent;
 use kv::admin::restore::{Plan, Target, parse_member};
 use kv::base::endpoint::Endpoint;
-use kv::base::protection::{Password, Protection, Trust};
+use kv::base::protection::{Password, Protection, Removal, Trust};
 use kv::base::protocol::ProtocolOption;
 use kv::base::tls::{self, Files};
 use kv::chaos;
@@ -83,6 +83,8 @@ pub(crate) enum Command {
         #[command(flatten)]
         secret: Secret,
         #[command(flatten)]
+        password_removal: Removal,
+        #[command(flatten)]
         tls_options: TlsOptions,
         /// Forward requests to the leader instead of answering MOVED, for clients without cluster support.
         #[arg(long)]
@@ -140,6 +142,9 @@ pub(crate) enum Command {
         /// The backup.
         #[arg(long, value_name = "FILE")]
         from: PathBuf,
+        /// Accept the file of one shard, which lacks the keys of the others.
+        #[arg(long)]
+        partial: bool,
         #[command(flatten)]
         plan: Plan,
     },
@@ -363,7 +368,7 @@ fn trust(insecure: bool) -> Trust {
 // The password option.
 #[derive(Debug, Args)]
 pub(crate) struct Secret {
-    /// A file whose first line is the password that clients have to give.
+    /// A file whose only line is the password that clients have to give.
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }

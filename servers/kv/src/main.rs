@@ -15,10 +15,12 @@ use anyhow::Context as _;
 use arguments::Command;
 use clap::Parser;
 use kv::admin::{backup, overview, recover, restore};
+use kv::base::protection::Removal;
 use kv::io::access::Access;
 use kv::io::ok_to_stop;
 use kv::io::settings::Timing;
 use kv::{chaos, replicate::setup, run::server, state::archive};
+use node_io::Folder;
 use tokio::runtime::Runtime;
 use tracing_subscriber::EnvFilter;
 
@@ -87,6 +89,10 @@ fn run(command: Command) -> anyhow::Result<bool> {
             protection.load(new_node.id)?;
             let access = Access::of_node(&protection, secret.read()?)?;
             block_on(setup::join(&new_node.dir, &settings, &member, &access))?;
+
+            // The node gets the data of a group that has this password.
+            let folder = &mut Folder::unlocked(&new_node.dir);
+            Removal::default().check(folder, access.password.as_ref())?;
         }
         Command::Serve {
             dir,
@@ -99,6 +105,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
             changes,
             peer,
             secret,
+            password_removal,
             tls_options,
             forward,
             sentinel_name,
@@ -111,6 +118,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
                 changes,
                 peers: peer,
                 password: secret.read()?,
+                password_removal,
                 protection: tls_options.protection(),
                 timing: Timing {
                     drift: lease_drift,
@@ -154,10 +162,12 @@ fn run(command: Command) -> anyhow::Result<bool> {
             new_node,
             protocol_option,
             from,
+            partial,
             plan,
         } => {
             let target = new_node.target(&protocol_option, &plan)?;
-            println!("{}", restore::restore(&target, &from)?);
+            let partial = arguments::consent(partial);
+            println!("{}", restore::restore(&target, &from, partial)?);
         }
         Command::Export { from } => {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;

@@ -94,7 +94,7 @@ fn a_busy_source_arrives_whole_though_it_the_import_and_a_leader_are_killed_and_
     play(&mut source.connect(), SMALL);
     fill_large(&mut source.connect());
     let (from, is_stopped) = (source.address, AtomicBool::new(false));
-    let start = || Import::start(root.path(), from, alone.client, "--follow");
+    let start = || Import::start(root.path(), from, alone.client, "--follow --delete");
     let mut import = thread::scope(|scope| {
         let _stop = Stop(&is_stopped);
         scope.spawn(|| write(from, &is_stopped));
@@ -150,7 +150,7 @@ fn changes_without_a_notification_arrive_and_each_planted_difference_is_repaired
         SREM set 1\nZINCRBY zset 1e-9 a\nXCLAIM stream workers ann 0 2-1 JUSTID
         XSETID drained 10-0\nXGROUP CREATECONSUMER unused workers ann\nSET stray 1";
     play(&mut target.connect(), planted);
-    let mut third = start("--follow");
+    let mut third = start("--follow --delete");
     third.wait_for("following");
     play(
         client,
@@ -246,7 +246,7 @@ fn an_import_does_not_end_well_while_either_end_is_written_to() {
         import.cut();
         import.wait_for("the source is still being written to");
     });
-    let mut import = start("--follow --pause 600");
+    let mut import = start("--follow --pause 600 --delete");
     import.wait_for("following");
     play(&mut target.connect(), "SET foreign 1");
     import.cut();

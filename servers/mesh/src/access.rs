@@ -26,7 +26,7 @@ pub struct Member {
     /// Where any node of the mesh serves clients.
     #[arg(long, value_name = "ADDRESS")]
     member: String,
-    /// A file whose first line is the password that clients have to give.
+    /// A file whose only line is the password that clients have to give.
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
     /// The certificate of the mesh's authority, if connections are encrypted.

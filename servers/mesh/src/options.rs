@@ -42,9 +42,12 @@ pub struct Options {
     /// wait, and a client has to keep to one node to read its own writes.
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 1000, value_parser = milliseconds)]
     pub peer_wait: u32,
-    /// A file whose first line is the password that clients have to give.
+    /// A file whose only line is the password that clients have to give.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
+    /// Whether the node may give up its password.
+    #[command(flatten)]
+    pub password_removal: server_kit::password::Removal,
     /// The maximum number of client connections.
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     pub max_clients: u32,

@@ -281,6 +281,8 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let opened = open(&options, &announced, start, security);
     let (node, peers, _watch) =
         opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
+    let folder = &mut Folder::unlocked(&options.dir);
+    options.password_removal.check(folder, password.as_ref())?;
     if contact.is_none() && node.is_blank() && !options.bootstrap {
         let remedy = match options.join {
             Some(_) => "--join is its own address, so to join a mesh give that of another node",

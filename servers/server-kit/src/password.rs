@@ -1,13 +1,13 @@
 //! A server's client password: reads it from a file, and checks `AUTH` against it.
 //!
-//! A server calls [`Password::read`] at its start, and [`check`] for each `AUTH` or `HELLO`. Client
-//! tools read the same file.
+//! A server calls [`Password::read`] and [`Removal::check`] at its start, and [`check`] for each
+//! `AUTH` or `HELLO`. Client tools read the same file.
 
 use core::fmt;
 use std::path::Path;
 
-use anyhow::{Context as _, bail};
-use node_io::text;
+use anyhow::{Context as _, bail, ensure};
+use node_io::{Directory, file, text};
 use subtle::ConstantTimeEq as _;
 use tracing::warn;
 
@@ -16,6 +16,9 @@ const WRONG: &str = "WRONGPASS invalid username-password pair or user is disable
 /// Redis's reply to `AUTH` if no password is configured.
 const UNEXPECTED: &str = "ERR AUTH <password> called without any password configured for the \
                           default user. Are you sure your configuration is correct?";
+
+/// The empty file in a data directory which says that the node has had a password.
+const MARKER: &str = "has-password";
 
 /// A password. `Debug` does not show it.
 #[derive(Clone)]
@@ -27,30 +30,30 @@ impl Password {
         Self(text.to_owned())
     }
 
-    /// Reads the first line of a file, without a byte order mark and without blanks at its end.
-    /// A comment is not skipped, because a password may look like one. It causes a warning.
+    /// Reads the only line of a file, without a byte order mark and without blanks at its end.
     ///
     /// # Errors
     ///
-    /// The file cannot be read, is not UTF-8, or its first line is blank.
+    /// The file cannot be read, is not UTF-8, is blank, has a second line, or holds a comment.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let bytes = text::read(path).context("cannot read the password")?;
         let Ok(text) = String::from_utf8(bytes) else {
             bail!("cannot read the password in {shown}: it is not UTF-8; save it as UTF-8");
         };
-        let Some(line) = text.lines().next().filter(|line| !line.is_empty()) else {
-            bail!("there is no password in {shown}: write it on the first line");
-        };
+        let line = text.trim_end_matches('\n');
+        ensure!(!line.is_empty(), "there is no password in {shown}");
+        ensure!(
+            !line.contains('\n'),
+            "{shown} has several lines: leave only the password in it"
+        );
+        ensure!(
+            !is_comment(line),
+            "{shown} holds a comment: put the password in its place"
+        );
 
         if line.starts_with([' ', '\t']) {
             warn!("the password in {shown} begins with a blank, which clients have to send too");
-        }
-        if let Some(doubt) = reason_for_doubt(&text) {
-            warn!(
-                "{shown} {doubt}, but its whole first line is the password: if that is not meant, \
-                 leave only the password in the file"
-            );
         }
         Ok(Self::new(line))
     }
@@ -71,21 +74,58 @@ impl Password {
     }
 }
 
-/// Why the file's first line may not be the password that its author intended, if there is a
-/// reason.
-fn reason_for_doubt(text: &str) -> Option<&'static str> {
-    let mut lines = text.lines();
-    let mut words = lines.next()?.split_whitespace();
-    if lines.any(|line| !line.is_empty()) {
-        return Some("has several lines");
-    }
-    let is_comment = |word: &str| word.starts_with(['#', ';']) || word.starts_with("//");
-    words.any(is_comment).then_some("seems to have a comment")
+/// Whether a line is a comment. A generated password may begin with the same signs, but it has more
+/// than those, and no blank.
+fn is_comment(line: &str) -> bool {
+    let line = line.trim_start();
+    let text = ["#", ";", "//"].iter().find_map(|it| line.strip_prefix(it));
+    text.is_some_and(|text| text.is_empty() || text.contains([' ', '\t']))
 }
 
 impl fmt::Debug for Password {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("Password")
+    }
+}
+
+/// The flag that lets a node give up its password.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+pub struct Removal {
+    /// Start without a password although this node has had one.
+    #[arg(long, conflicts_with = "password_file")]
+    no_password: bool,
+}
+
+impl Removal {
+    /// Records in a node's data directory whether the node has a password, so that a forgotten
+    /// option does not open it to all clients.
+    ///
+    /// # Errors
+    ///
+    /// The node has had a password and now has neither one nor the flag, or the directory fails.
+    pub fn check(
+        self,
+        directory: &mut dyn Directory,
+        password: Option<&Password>,
+    ) -> anyhow::Result<()> {
+        let had_password = file::read(directory, MARKER)?.is_some();
+        if password.is_some() && !had_password {
+            // A node has to start on a full disk too. The next start tries again.
+            if let Err(error) = file::replace(directory, MARKER, b"") {
+                warn!("cannot record that this node has a password: {error}");
+            }
+        } else if password.is_none() && had_password {
+            ensure!(
+                self.no_password,
+                "this node has had a password: give --password-file, or --no-password to let all \
+                 clients in"
+            );
+            let removed = directory.remove(MARKER);
+            removed
+                .and_then(|()| directory.sync_names())
+                .with_context(|| format!("cannot remove the file {MARKER}"))?;
+        }
+        Ok(())
     }
 }
 
@@ -128,7 +168,7 @@ mod tests {
     fn a_byte_order_mark_and_trailing_blanks_are_no_part_of_the_password() {
         for (file, right) in [
             ("sesame", "sesame"),
-            ("sesame\r\nmore\r\n", "sesame"),
+            ("sesame\r\n\r\n", "sesame"),
             ("\u{feff}sesame\r\n", "sesame"),
             ("sesame \t\n", "sesame"),
             (" open sésame\n", " open sésame"),
@@ -147,25 +187,47 @@ mod tests {
     }
 
     #[test]
-    fn a_comment_or_a_second_line_raises_doubt() {
-        for file in [
-            "# of kv\nsesame\n",
-            "note\n\nsesame",
-            "#sesame\n",
-            "sesame // old\n",
+    fn a_comment_or_a_second_line_is_refused() {
+        for (file, cause) in [
+            ("# of kv\nsesame\n", "several lines"),
+            ("note\n\nsesame", "several lines"),
+            ("\r\nsesame\r\n", "several lines"),
+            ("# put the password here\n", "a comment"),
+            (" //to do", "a comment"),
+            (";\n", "a comment"),
         ] {
-            assert!(reason_for_doubt(file).is_some(), "{file:?}");
+            let error = read(file.as_bytes()).unwrap_err();
+            assert!(error.contains(cause), "{error}");
         }
-        for file in ["sesame", "open sesame\n\n", "se#sa;me//\n"] {
-            assert_eq!(reason_for_doubt(file), None, "{file:?}");
+        for text in ["#sesame", "open # sesame", "//se#sa;me"] {
+            assert_eq!(read(text.as_bytes()).unwrap().as_str(), text);
         }
+    }
+
+    #[test]
+    fn a_node_that_had_a_password_starts_without_one_only_if_it_is_told_to() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = &mut node_io::Folder::open(root.path()).unwrap();
+        let (usual, told) = (Removal::default(), Removal { no_password: true });
+        usual.check(folder, None).unwrap();
+        usual.check(folder, Some(&Password::new("a"))).unwrap();
+        assert_eq!(
+            std::fs::read(root.path().join("has-password")).unwrap(),
+            b""
+        );
+        usual.check(folder, Some(&Password::new("b"))).unwrap();
+        for _ in 0..2 {
+            let error = usual.check(folder, None).unwrap_err().to_string();
+            assert!(error.contains("--no-password"), "{error}");
+        }
+        told.check(folder, None).unwrap();
+        usual.check(folder, None).unwrap();
     }
 
     #[test]
     fn an_empty_file_and_another_encoding_are_named() {
         for (file, cause) in [
             (&b""[..], "there is no password"),
-            (b"\r\nsesame\r\n", "on the first line"),
             (b"\xef\xbb\xbf\r\n", "there is no password"),
             (b"  \n", "there is no password"),
             (b"\xff\xfes\0e\0", "UTF-16"),

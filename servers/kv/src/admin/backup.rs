@@ -4,6 +4,8 @@
 //! The leader first serves a read, which ensures that it has every acknowledged write. It then
 //! takes an ordinary snapshot and sends it in chunks. Writes continue meanwhile.
 //!
+//! A backup has all keys, so the command refuses a shard that lacks some hash slots.
+//!
 //! The transfer uses three forms of `RAFT.BACKUP`. Without arguments, it requests a snapshot and
 //! returns the applied index. With that index, it returns the snapshot's [`Origin`] once the
 //! snapshot is saved. With the snapshot's index, its checksum and an offset, it returns a chunk.
@@ -13,8 +15,9 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use crc32fast::Hasher;
+use hashring::interop::redis::SLOTS;
 use tokio::time::sleep;
 
 use super::cluster::shard::Shard;
@@ -32,6 +35,15 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 const SAVING_TIME_MAX: Duration = Duration::from_secs(600);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
+/// The keys that a file has to hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Extent {
+    /// Those of all slots.
+    AllSlots,
+    /// Those of one shard, as a part of a cluster's backup.
+    OneShard,
+}
+
 /// Copies the map of the group that `member` belongs to into a new file, and returns a summary
 /// line.
 ///
@@ -47,17 +59,32 @@ pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Re
         let mut leader = find_leader(member.clone(), access).await?;
         // A member that is catching up may not have known that it belongs to a shard.
         if !is_shard(&mut leader).await? {
-            return save_from(leader, path).await;
+            return save_from(leader, path, Extent::AllSlots).await;
         }
     }
 
     // The group is a shard. `find_leader` reads a key, which could be redirected to another shard,
     // so the leader is found through the member list.
-    let (leader, _) = Shard::of(member, access).await?.leader().await?;
-    let saved = save_from(leader, path).await?;
-    Ok(format!(
-        "{saved}; that is only one shard, and `kv cluster backup` saves all"
-    ))
+    let (mut leader, _) = Shard::of(member, access).await?.leader().await?;
+    check_all_slots(&mut leader).await?;
+    save_from(leader, path, Extent::AllSlots).await
+}
+
+/// Fails if the group of `leader` is a shard that lacks some slots.
+async fn check_all_slots(leader: &mut Connection) -> anyhow::Result<()> {
+    let text = leader.ask(&["SHARD", "STATUS"]).await?;
+    // Releases without shards do not know the command.
+    if text.starts_with("-ERR unknown command") {
+        return Ok(());
+    }
+    let status: Status = text.parse()?;
+    let owned = status.slots.len();
+    ensure!(
+        status.identity.is_none() || owned == usize::from(SLOTS),
+        "this group is a shard with {owned} of the {SLOTS} slots, so its backup would lack keys: \
+         use `kv cluster backup`"
+    );
+    Ok(())
 }
 
 /// Whether the node's group is one shard of a cluster. Earlier releases answer with an error, which
@@ -69,9 +96,17 @@ async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
 
 /// Downloads a snapshot from `leader` into the file `path`, and returns a summary line. The leader
 /// must just have answered a linearizable read, so that it has every acknowledged write.
-pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Result<String> {
+pub(super) async fn save_from(
+    mut leader: Connection,
+    path: &Path,
+    extent: Extent,
+) -> anyhow::Result<String> {
     let shown = path.display();
     let mut origin = request_snapshot(&mut leader).await?;
+    // A slot may have left before the snapshot was taken.
+    if extent == Extent::AllSlots {
+        check_all_slots(&mut leader).await?;
+    }
     let status = leader
         .call(&[b"RAFT.STATUS"], crate::io::status::Status::parse)
         .await??;

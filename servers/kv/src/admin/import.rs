@@ -16,7 +16,8 @@
 //! each thread.
 //!
 //! While it runs, the import keeps a *marker*, the key `kv:import`, at the target. The marker shows
-//! that the target's keys belong to this run, which may therefore overwrite and delete them.
+//! that the target's keys belong to this run, which may therefore overwrite them. Keys that only the
+//! target has when a run begins may be their only copy, so it deletes them only if it is told to.
 
 mod changes;
 mod check;
@@ -37,6 +38,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
+use super::recover::Consent;
 use crate::base::glob;
 use crate::state::store::slot_of;
 use changes::{Names, Tracker};
@@ -76,6 +78,8 @@ pub struct Options {
     pub skips: Vec<String>,
     /// For how long to pause the source's writes at the cut-over.
     pub pause: Option<Duration>,
+    /// Whether a repeated import may delete the keys that only the target has.
+    pub deletion: Consent,
 }
 
 /// The state of one run.
@@ -121,6 +125,12 @@ pub fn run(options: Options, report: Report<'_>) -> Result<String> {
 
     let (keys, skipped) = import.read_all()?;
     import.check(&keys)?;
+    let deletions_max = match options.deletion {
+        Consent::Given => usize::MAX,
+        Consent::Withheld => 0,
+    };
+    // This comes before the marker is replaced, which would end an import that still runs.
+    ensure_few(&import.extra_keys(&keys)?.0, deletions_max)?;
     if let Mode::Check = options.mode {
         return Ok(format!(
             "nothing stands in the way{}",
@@ -131,9 +141,7 @@ pub fn run(options: Options, report: Report<'_>) -> Result<String> {
     import
         .workers
         .retry(|clients| import.marker.set(&mut clients.target))?;
-    // The first copy may delete any number of keys: the target was empty, or holds only the keys of
-    // an earlier attempt.
-    import.reconcile(keys, usize::MAX)?;
+    import.reconcile(keys, deletions_max)?;
     if let Mode::Follow(cut) = &options.mode {
         import.follow(cut)?;
     }
@@ -157,6 +165,18 @@ pub fn run(options: Options, report: Report<'_>) -> Result<String> {
         }
     }
     result
+}
+
+/// Fails if the target has more than `deletions_max` keys that the source lacks.
+fn ensure_few(extra_keys: &[Box<[u8]>], deletions_max: usize) -> Result<()> {
+    ensure!(
+        extra_keys.len() <= deletions_max,
+        "the source lacks {} keys of the target, which may hold their only copy: {}. To delete \
+         them, run the import again with --delete",
+        extra_keys.len(),
+        examples(extra_keys.iter().map(|name| &**name))
+    );
+    Ok(())
 }
 
 impl Import<'_> {
@@ -350,12 +370,7 @@ impl Import<'_> {
     fn reconcile(&mut self, mut keys: Vec<Key>, deletions_max: usize) -> Result<()> {
         let (extra_keys, has_keys) = self.extra_keys(&keys)?;
         let total = keys.len();
-        ensure!(
-            extra_keys.len() <= deletions_max,
-            "the source has lost {} keys and has {total} left, so the target may hold the only \
-             copy. Running the import again deletes them there too",
-            extra_keys.len()
-        );
+        ensure_few(&extra_keys, deletions_max)?;
 
         for names in extra_keys.chunks(1024) {
             self.workers.retry(|Clients { target, .. }| {

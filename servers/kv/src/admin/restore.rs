@@ -18,6 +18,7 @@ use node_io::ClusterId;
 use node_io::peer::{Intent, Lineage, Objection, Security};
 use raft_core::{EntryId, LogIndex, Raft, Term};
 
+use super::recover::Consent;
 use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
 use crate::base::random::seed;
@@ -30,7 +31,7 @@ use crate::replicate::setup::succession::{self, Choice, OldShards};
 use crate::replicate::setup::{self, Joining};
 use crate::state::archive::{self, Origin};
 use crate::state::operation::{Change, Operation};
-use crate::state::store::Store;
+use crate::state::store::{ALL_SLOTS, Store};
 
 /// The members of the restored group, and its relation to the group of the backup.
 #[derive(Debug, clap::Args)]
@@ -119,15 +120,21 @@ pub struct Target<'a> {
 }
 
 /// Creates the data directory of a node of a new group, with the map in the file `from`. Returns a
-/// summary line.
+/// summary line. `partial` says whether the file may be that of a shard which lacks some slots.
 ///
 /// # Errors
 /// The reason, in one line. Nothing was changed.
-pub fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String> {
+pub fn restore(target: &Target<'_>, from: &Path, partial: Consent) -> anyhow::Result<String> {
     let (origin, mut store) = archive::read(from)?;
-    let warning = store.shard().map_or(String::new(), |shard| {
-        format!("\nThis backup has only shard {} of a cluster; `kv cluster restore` restores all shards.", shard.id())
-    });
+    if let Some(shard) = store.shard() {
+        ensure!(
+            partial == Consent::Given || ALL_SLOTS.iter().all(|slot| shard.holds(slot)),
+            "{} has only the keys of shard {}: restore a whole cluster with `kv cluster restore`, \
+             or give --partial",
+            from.display(),
+            shard.id()
+        );
+    }
     let choice = target.plan.choice.for_group(origin.group, &store);
     store.unshard();
     let keys = store.len();
@@ -143,7 +150,7 @@ pub fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String> {
     };
     Ok(format!(
         "node {} {verb} a new group with {keys} keys, those of group {group:016x} as of entry {last}: run it with \
-         `kv serve --dir {shown}`, and {others}\n{outcome}{warning}",
+         `kv serve --dir {shown}`, and {others}\n{outcome}",
         target.settings.id
     ))
 }

@@ -18,7 +18,7 @@ use kv::io::access::Access;
 use server_kit::parse;
 use tokio_rustls::TlsConnector;
 
-use super::{Member, trust};
+use super::{Member, consent, trust};
 use source::Source;
 
 /// The system's bundle of CAs on Debian, on Red Hat, and on Alpine and macOS.
@@ -54,10 +54,13 @@ pub(crate) struct Import {
     /// Leave the keys behind that match this pattern of SCAN, such as 'cache:*'. Repeatable.
     #[arg(long, value_name = "PATTERN")]
     skip: Vec<String>,
+    /// When an unfinished import is repeated, delete the keys that only the target has.
+    #[arg(long)]
+    delete: bool,
     /// The source's ACL user.
     #[arg(long, value_name = "NAME")]
     from_user: Option<String>,
-    /// A file whose first line is the source's password.
+    /// A file whose only line is the source's password.
     #[arg(long, value_name = "FILE")]
     from_password_file: Option<PathBuf>,
     /// The CA certificate, if the source uses TLS.
@@ -173,6 +176,7 @@ impl Import {
             renames: self.rename,
             skips: self.skip,
             pause: self.pause,
+            deletion: consent(self.delete),
         };
 
         println!("{}", import::run(options, &|line| eprintln!("{line}"))?);

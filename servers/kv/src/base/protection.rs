@@ -10,7 +10,7 @@ use anyhow::bail;
 use node_io::peer::Security;
 use node_io::tls::{self, Tls};
 use quorum::NodeId;
-pub use server_kit::password::Password;
+pub use server_kit::password::{Password, Removal};
 
 use crate::base::PROGRAM;
 use crate::base::tls::Files;

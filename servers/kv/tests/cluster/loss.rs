@@ -64,21 +64,31 @@ fn a_backup_becomes_another_cluster_with_the_same_keys() {
 
 #[slow]
 #[test]
-fn a_plain_backup_of_a_shard_becomes_an_unsharded_group() {
+fn a_plain_backup_and_a_plain_restore_have_all_slots_or_fail() {
     let root = tempfile::tempdir().unwrap();
-    for shard in &pair(root.path()) {
-        let file = shard.directory.with_extension("kv");
-        let file = file.to_str().unwrap();
-        shard.back_up(file);
-        let mut copy = Node::new(shard.directory.parent().unwrap(), 2);
-        succeed(&copy.words("restore", &["--from", file]));
-        copy.start();
-        for key in super::keys().take(8) {
-            let is_here = shard.call(&["GET", &key]) == key;
-            assert_eq!(call(&copy, &["GET", &key]) == key, is_here);
-        }
-        assert_eq!(field(&copy, "cluster"), "");
-    }
+    let [a, _b] = pair(root.path());
+    let path = |name| root.path().join(name).display().to_string();
+    let (whole, part) = (path("whole"), path("saved/shard-1.kv"));
+    let said = refusal(&["backup", "--member", &a.client.to_string(), "--to", &whole]);
+    assert_says(said, "use `kv cluster backup`");
+    assert!(!root.path().join("whole").exists());
+
+    cluster(&a, "backup --to saved");
+    let kept = field(&a, "keys");
+    let mut copy = Node::new(root.path(), 2);
+    let said = refusal(&copy.words("restore", &["--from", &part]));
+    assert_says(said, "has only the keys of shard 1");
+    succeed(&copy.words("restore", &["--from", &part, "--partial"]));
+    copy.start();
+    assert_eq!(count_keys(&copy).to_string(), kept);
+    assert_eq!(field(&copy, "cluster"), "");
+
+    cluster(&a, "move --slots 8192-16383 --to 1");
+    a.back_up(&whole);
+    let mut copy = Node::new(root.path(), 3);
+    succeed(&copy.words("restore", &["--from", &whole]));
+    copy.start();
+    assert_eq!(count_keys(&copy), KEYS);
 }
 
 #[slow]

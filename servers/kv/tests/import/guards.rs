@@ -39,9 +39,13 @@ fn a_source_that_restarts_empty_does_not_take_the_only_copy_with_it() {
     import.wait_for("following");
     source.restart();
     import.cut();
-    import.ends(1, &["the source has lost 2 keys"]);
-    assert_eq!(target.call(&["MGET", "a", "b"]), "1\n2");
-    Import::start(root.path(), from, target.client, "").ends(0, &["verified 0 keys"]);
+    import.ends(1, &["the source lacks 2 keys"]);
+    let repeat = |options| Import::start(root.path(), from, target.client, options);
+    for options in ["--check", ""] {
+        repeat(options).ends(1, &["the source lacks 2 keys", "--delete"]);
+        assert_eq!(target.call(&["MGET", "a", "b"]), "1\n2");
+    }
+    repeat("--delete").ends(0, &["verified 0 keys"]);
 }
 
 #[test]

@@ -22,7 +22,7 @@ use tokio::time::sleep;
 use super::slots::SlotSet;
 use super::status::Number;
 use super::{Cluster, Survey, list};
-use crate::admin::backup;
+use crate::admin::backup::{self, Extent};
 use crate::admin::restore::{self, Target};
 use crate::replicate::setup::succession;
 use crate::state::archive::{self, Origin};
@@ -107,7 +107,7 @@ impl Cluster<'_> {
         for (number, shard) in &self.shards {
             (self.report)(&format!("saving shard {number}"));
             let path = shard_file(directory, *number);
-            backup::save_from(shard.leader().await?.0, &path).await?;
+            backup::save_from(shard.leader().await?.0, &path, Extent::OneShard).await?;
             let (origin, contents) = spawn_blocking(move || inspect(&path)).await??;
             manifest += &format!("{number} {origin}\n");
             files.push(contents);
