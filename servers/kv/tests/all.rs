@@ -30,6 +30,7 @@ mod past;
 mod pipelines;
 mod reads;
 mod recorded;
+mod refusals;
 mod removal;
 mod scripts;
 mod shard_traps;

@@ -8,6 +8,7 @@ mod entries;
 mod limits;
 mod long;
 mod quota;
+mod sums;
 mod worst;
 
 use crate::support::{Client, Node, in_shell};

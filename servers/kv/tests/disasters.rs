@@ -28,7 +28,7 @@ fn version(node: &Node) -> Option<String> {
 
 /// A new group of three raises its version by itself, with one write.
 pub(crate) fn wait_for_latest_version(nodes: &[Node]) {
-    let is_raised = |node: &Node| version(node).as_deref() == Some("7");
+    let is_raised = |node: &Node| version(node).as_deref() == Some("8");
     wait_until("the latest version", || nodes.iter().all(is_raised));
 }
 
@@ -50,7 +50,7 @@ fn a_smaller_group_is_raised_only_by_its_operator(protocol: &str) {
     assert_eq!(version(&nodes[0]).as_deref(), Some("1"));
     assert_eq!(ask_leader(&nodes, &["RAFT.UPGRADE"]), "+OK");
     wait_for("the latest version", || {
-        version(&nodes[1]).filter(|it| it == "7")
+        version(&nodes[1]).filter(|it| it == "8")
     });
 }
 

@@ -35,12 +35,14 @@ impl Version {
     /// Kinds 32 to 63. From its first operation on, strings may have 16 MiB, and deleting a range
     /// costs the same at any size.
     pub const SEVENTH: Self = Self(7);
+    /// Kind 66. From its first operation on, `INCRBYFLOAT` and `HINCRBYFLOAT` add in decimal.
+    pub const EIGHTH: Self = Self(8);
     /// The version of an operation that exists only to test upgrades.
     #[cfg(feature = "trial")]
     pub const TRIAL: Self = Self(200);
     /// The latest version that this program decodes.
     #[cfg(not(feature = "trial"))]
-    pub const LATEST: Self = Self::SEVENTH;
+    pub const LATEST: Self = Self::EIGHTH;
     /// The latest version that this program decodes.
     #[cfg(feature = "trial")]
     pub const LATEST: Self = Self::TRIAL;

@@ -31,7 +31,7 @@ use resp::encode::{Encoder, push_decimal};
 
 use crate::base::glob;
 use crate::state::answer::Reply;
-use crate::state::command::{PubSub, SubscriptionKind, Write};
+use crate::state::command::{Notifications, PubSub, SubscriptionKind, Write};
 use crate::state::store::{Item, Store};
 pub use history::Place;
 use history::{History, Record};
@@ -72,6 +72,9 @@ struct Inner {
     text: Vec<u8>,
     /// This group's shard, if it is one. The positions that watchers receive include it.
     shard: Option<u16>,
+    /// The keyspace notifications that a client has selected. Until one does, all are sent, but
+    /// only to names that begin with `__key`.
+    notifications: Option<Notifications>,
 }
 
 /// A map whose keys are byte strings.
@@ -101,6 +104,17 @@ impl Hub {
         })
     }
 
+    /// The keyspace notifications that this node sends.
+    pub fn notifications(&self) -> Notifications {
+        let selected = self.inner.borrow().notifications;
+        selected.unwrap_or(Notifications::ALL)
+    }
+
+    /// Selects the keyspace notifications. From now on they reach every pattern that matches.
+    pub fn set_notifications(&self, selected: Notifications) {
+        self.inner.borrow_mut().notifications = Some(selected);
+    }
+
     /// The published messages that have to be relayed to other shards.
     pub(crate) fn outgoing(&self) -> RefMut<'_, Outgoing> {
         self.outgoing.borrow_mut()
@@ -121,7 +135,7 @@ impl Hub {
                 Item::Changed { key, event } => {
                     let record = inner.history.push(entry, event, Some(key));
                     inner.notify_watchers(&record);
-                    inner.notify_keyspace(key, event.as_bytes());
+                    inner.notify_keyspace(key, event);
                 }
                 Item::Left(slots) => inner.slots_left(entry, |slot| slots.contains(slot)),
                 Item::Arrived(slots) => inner.slots_arrived(entry, slots),
@@ -331,15 +345,25 @@ impl Inner {
 
     /// Sends Redis's two notifications for a change: the event on the key's channel, and the key on
     /// the event's channel.
-    fn notify_keyspace(&mut self, key: &[u8], event: &[u8]) {
-        const TABLES: &[Table] = &[Table::NoticeChannels, Table::NoticePatterns];
-        if self.tables.is_empty(TABLES) {
+    fn notify_keyspace(&mut self, key: &[u8], event: &str) {
+        use Table::{NoticeChannels, NoticePatterns, Patterns};
+        let (selected, tables): (_, &[Table]) = match self.notifications {
+            Some(selected) => (selected, &[NoticeChannels, NoticePatterns, Patterns]),
+            None => (Notifications::ALL, &[NoticeChannels, NoticePatterns]),
+        };
+        if self.tables.is_empty(tables) || !selected.has_event(event) {
             return;
         }
-        for (prefix, subject, message) in [(KEYSPACE, key, event), (KEYEVENT, event, key)] {
+
+        let event = event.as_bytes();
+        let channels = [(b'K', KEYSPACE, key, event), (b'E', KEYEVENT, event, key)];
+        for (letter, prefix, subject, message) in channels {
+            if !selected.has(letter) {
+                continue;
+            }
             self.text.clear();
             self.text.extend(prefix.iter().chain(subject));
-            for topic in self.tables.find(TABLES, Some(&self.text)) {
+            for topic in self.tables.find(tables, Some(&self.text)) {
                 self.batch.add(topic, Some(&self.text), message);
             }
         }

@@ -87,8 +87,7 @@ struct CachedScript {
     function: Function,
     /// The bytes that the script counts towards the cache's capacity.
     len: usize,
-    /// The script's first line has the flag `no-writes`.
-    is_read_only: bool,
+    flags: Flags,
     /// The script was sent with `SCRIPT LOAD`, and is evicted last.
     is_loaded: bool,
 }
@@ -160,8 +159,13 @@ impl Scripts {
         });
 
         match found {
+            Ok(((_, script), _)) if script.flags.needs_all_keys && attempt.is_sharded() => {
+                let text = "ERR Can not run script on cluster, 'no-cluster' flag is set.";
+                Encoder::new(out, protocol).error(text);
+                Ok(())
+            }
             Ok(((digest, script), interpreter)) => {
-                let is_read_only = call.is_read_only || script.is_read_only;
+                let is_read_only = call.is_read_only || script.flags.is_read_only;
                 let call = Call {
                     is_read_only,
                     ..*call
@@ -189,7 +193,7 @@ impl Scripts {
             return Err(excess.to_string());
         }
 
-        let (is_read_only, body) = split_flags(text)?;
+        let (flags, body) = split_flags(text)?;
         let len = text.len().max(SCRIPT_BYTES_MIN);
         if self.cache_bytes + len > CACHE_BYTES_MAX {
             self.make_room();
@@ -206,7 +210,7 @@ impl Scripts {
         let script = CachedScript {
             function: interpreter.compile(body)?,
             len,
-            is_read_only,
+            flags,
             is_loaded: false,
         };
         self.cache_bytes += len;
@@ -225,19 +229,21 @@ impl Scripts {
     }
 }
 
-/// Parses an optional first line like `#!lua flags=no-writes`. Returns whether it forbids writes,
-/// and the rest of the script.
-fn split_flags(text: &[u8]) -> Result<(bool, &[u8]), String> {
-    // The flags of Redis. All are accepted, but only `no-writes` has an effect.
-    const FLAGS: [&str; 5] = [
-        "no-writes",
-        "allow-oom",
-        "allow-stale",
-        "no-cluster",
-        "allow-cross-slot-keys",
-    ];
+/// The restrictions that a script declares in its first line.
+#[derive(Clone, Copy, Debug, Default)]
+struct Flags {
+    /// `no-writes`.
+    is_read_only: bool,
+    /// `no-cluster`.
+    needs_all_keys: bool,
+}
+
+/// Parses an optional first line like `#!lua flags=no-writes`. Returns its flags, and the rest of
+/// the script.
+fn split_flags(text: &[u8]) -> Result<(Flags, &[u8]), String> {
+    let mut declared = Flags::default();
     if !text.starts_with(b"#!") {
-        return Ok((false, text));
+        return Ok((declared, text));
     }
 
     // The body keeps the newline, so that line numbers in errors stay right.
@@ -249,19 +255,21 @@ fn split_flags(text: &[u8]) -> Result<(bool, &[u8]), String> {
         return Err(format!("ERR Unexpected engine in script shebang: {engine}"));
     }
 
-    let mut is_read_only = false;
     for word in words {
         let Some(flags) = word.strip_prefix("flags=") else {
             return Err(format!("ERR Unknown lua shebang option: {word}"));
         };
         for flag in flags.split(',').filter(|flag| !flag.is_empty()) {
-            if !FLAGS.contains(&flag) {
-                return Err(format!("ERR Unexpected flag in script shebang: {flag}"));
+            match flag {
+                "no-writes" => declared.is_read_only = true,
+                "no-cluster" => declared.needs_all_keys = true,
+                // These only permit something. A script that relies on it gets an error then.
+                "allow-oom" | "allow-stale" | "allow-cross-slot-keys" => {}
+                _ => return Err(format!("ERR Unexpected flag in script shebang: {flag}")),
             }
-            is_read_only |= flag == "no-writes";
         }
     }
-    Ok((is_read_only, body))
+    Ok((declared, body))
 }
 
 /// The SHA-1 digest in lower-case hexadecimal, by which clients name a script.

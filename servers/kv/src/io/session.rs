@@ -50,6 +50,8 @@ pub struct ClientSession {
     /// The client has given the password, or needs none.
     is_authenticated: bool,
     is_forwarder: bool,
+    /// The latest `SELECT` was refused, so the client may believe that it is in another database.
+    lacks_database: bool,
     /// The state of `MULTI` and `WATCH`.
     pub(crate) transaction: Transaction,
 }
@@ -88,6 +90,17 @@ impl ClientSession {
     /// Whether the client is another node, whose requests must not be forwarded again.
     pub fn is_forwarder(&self) -> bool {
         self.is_forwarder
+    }
+
+    /// Whether commands on keys have to be refused, because the client did not get its database.
+    pub fn lacks_database(&self) -> bool {
+        self.lacks_database
+    }
+
+    /// Records a refused `SELECT`. Some clients go on after that error, and would then change the
+    /// keys of database 0.
+    pub fn lose_database(&mut self) {
+        self.lacks_database = true;
     }
 
     /// The name that the client has set.
@@ -151,8 +164,12 @@ impl ClientSession {
                 self.consistency = Consistency::Linearizable;
                 encoder.ok();
             }
-            // These are accepted for the sake of Redis clients, and have no effect.
-            Session::Select | Session::Asking | Session::Ignored => encoder.ok(),
+            Session::Select => {
+                self.lacks_database = false;
+                encoder.ok();
+            }
+            // What these ask for is always the case.
+            Session::Asking | Session::AlreadySo => encoder.ok(),
             Session::SetName(name) => {
                 self.name = name.to_vec();
                 encoder.ok();

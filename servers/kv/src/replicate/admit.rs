@@ -87,8 +87,10 @@ impl Admission<'_> {
         }
 
         let (write, cost) = self.shrink_to_budget(*write);
-        // A large write waits until the log has the version that allows it.
-        if long::must_raise_bounds_for(&cost, self.engine) {
+        // A large write or a decimal sum waits until the log has the version for it.
+        if long::must_raise_bounds_for(&cost, self.engine)
+            || (cost.adds_decimals && long::must_make_sums_exact(self.engine))
+        {
             return Ok(Taken::NoRoom);
         }
         if cost.consumer_len > CONSUMER_BYTES_MAX {

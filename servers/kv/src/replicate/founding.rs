@@ -116,12 +116,12 @@ pub(crate) fn tick(engine: &mut dyn Replica) -> Option<Founding> {
             (is_complete || furthest >= Founding::New.number()).then_some(Founding::New)?
         }
         Founding::New => {
-            let is_raised = engine.store().version() >= Version::SEVENTH;
+            let is_raised = engine.store().version() >= Version::EIGHTH;
             if !is_raised && furthest < Founding::Over.number() {
                 if engine.members().len() >= MEMBERS_MIN {
                     // This proposes the entry that raises the version. A later tick sees the
                     // result.
-                    long::must_raise_bounds(engine);
+                    long::must_make_sums_exact(engine);
                 }
                 return None;
             }

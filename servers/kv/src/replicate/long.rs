@@ -7,7 +7,8 @@
 //! [`Version::SEVENTH`] of the log's operations raises the *bounds*: the limits on the length of a
 //! string and the size of a deletion. A write that earlier versions can encode may need the higher
 //! bounds too. The leader then commits an entry of that version first, so that every replica
-//! changes its bounds at the same index.
+//! changes its bounds at the same index. It does the same with [`Version::EIGHTH`] before a sum of
+//! decimal numbers.
 //!
 //! Admission control calls `write`, and the event loop calls `advance` after each *turn* (pass) of
 //! the engine.
@@ -43,7 +44,7 @@ pub(super) struct LongWrites {
     unsent: Option<Unsent>,
     /// The last part is in the log, and has not been applied.
     is_in_flight: bool,
-    /// Receives the reply to the entry that raises the bounds.
+    /// Receives the reply to the entry that raises the version.
     raising: Rc<Outbox>,
     /// An estimate of the bytes by which the writes in flight may enlarge keys. It restarts from 0
     /// when no write is in flight.
@@ -82,24 +83,28 @@ pub(crate) fn is_busy(engine: &dyn Replica) -> bool {
 /// Proposes to raise the bounds if all members allow it. Returns whether the caller must wait for
 /// that entry.
 pub(crate) fn must_raise_bounds(engine: &mut dyn Replica) -> bool {
-    if engine.store().version() >= Version::SEVENTH
-        || !engine.leads()
-        || engine.objection(Version::SEVENTH).is_some()
+    must_raise(engine, Version::SEVENTH, &Write::RaiseBounds)
+}
+
+/// Like `must_raise_bounds`, for the version that adds decimal numbers exactly.
+pub(crate) fn must_make_sums_exact(engine: &mut dyn Replica) -> bool {
+    must_raise(engine, Version::EIGHTH, &Write::ExactSums)
+}
+
+/// Proposes `entry`, which raises the log to `version`, if that is necessary and all members allow
+/// it. Returns whether the caller must wait.
+fn must_raise(engine: &mut dyn Replica, version: Version, entry: &Write<'_>) -> bool {
+    if engine.store().version() >= version || !engine.leads() || engine.objection(version).is_some()
     {
         return false;
     }
-    // The entry is already in flight.
+    // Such an entry is already in flight.
     if engine.common().long.raising.waiting() > 0 {
         return true;
     }
 
     let outbox = Rc::default();
-    let taken = engine.write(
-        &Write::RaiseBounds,
-        Reply::Outcome,
-        &outbox,
-        Protocol::Resp2,
-    );
+    let taken = engine.write(entry, Reply::Outcome, &outbox, Protocol::Resp2);
     // A write that was taken and awaits no reply has been answered with an error.
     let is_refused = taken == Taken::Yes && outbox.waiting() == 0;
     engine.common_mut().long.raising = outbox;
@@ -169,7 +174,7 @@ pub(super) fn write(
     // No cost estimate covers the work on a long write, so other requests wait for the next turn.
     outbox.spend(TURN_STEPS_MAX);
     bounds::check(&decoded.change, operation.len())?;
-    match engine.objection(Version::SEVENTH) {
+    match engine.objection(decoded.change.version().max(Version::SEVENTH)) {
         None => {}
         // Parts need version 7, which the log cannot get now. But the write may fit one entry.
         Some(_) if operation.len() <= FRAME_BYTES_MAX => {

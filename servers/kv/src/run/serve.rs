@@ -63,6 +63,10 @@ pub(crate) enum Served {
 /// The request is taken, and the connection goes on with the next.
 const PROCEED: Served = Served::Yes(Next::Continue);
 
+/// The error for a command on keys after a refused `SELECT`.
+const NO_DATABASE: &str = "ERR SELECT is not allowed in cluster mode, and this connection has tried it: only database 0 \
+     exists, so use that or send SELECT 0";
+
 /// One client's state and the node's, borrowed for as long as it takes to serve a request.
 pub(crate) struct Service<'a> {
     pub(crate) engine: &'a mut dyn Replica,
@@ -104,11 +108,19 @@ impl Service<'_> {
         self.latest_command = specification.name;
         let command = match specification.parse_request(args) {
             Ok(command) => command,
-            Err(error) => return self.refuse(&error.to_string()),
+            Err(error) => {
+                if specification.name == "select" {
+                    self.session.lose_database();
+                }
+                return self.refuse(&error.to_string());
+            }
         };
 
         if !self.session.is_authenticated() && !matches!(command, Command::Session(_)) {
             return self.reply(ClientSession::refuse);
+        }
+        if self.session.lacks_database() && self.needs_database(&command) {
+            return self.refuse(NO_DATABASE);
         }
         if let Some(text) = admit::length_error(&command, args, request) {
             return self.refuse(&text);
@@ -202,6 +214,13 @@ impl Service<'_> {
     fn reply(&self, reply: impl FnOnce(&mut Encoder<'_>)) -> Served {
         self.outbox.answer(self.session.protocol(), reply);
         PROCEED
+    }
+
+    /// Whether a command is refused after a refused `SELECT`. That includes a queued `SELECT 0`,
+    /// because a transaction may run on another connection, at the leader.
+    fn needs_database(&self, command: &Command<'_>) -> bool {
+        let is_queued = self.session.transaction.queue.is_some();
+        command.needs_database() || (is_queued && *command == Command::Session(Session::Select))
     }
 
     /// Whether the client has sent `READONLY`, which allows stale reads from this node.
@@ -308,6 +327,10 @@ impl Service<'_> {
             Command::SlowLog(command) => engine.slow_log().answer(*command, encoder),
             Command::SetMaxMemory(bytes) => {
                 self.node.limit_memory(engine, Some(*bytes));
+                encoder.ok();
+            }
+            Command::SetNotifications(selected) => {
+                engine.hub().set_notifications(*selected);
                 encoder.ok();
             }
             // A queued `UNWATCH`.

@@ -19,6 +19,7 @@ mod client;
 mod error;
 mod inspect;
 pub(crate) mod keys;
+mod notifications;
 mod pubsub;
 mod read;
 mod script;
@@ -39,6 +40,7 @@ pub use client::Selection;
 pub use error::CommandError;
 pub use inspect::{Aspect, SlowLog};
 pub use keys::{Scan, Unit};
+pub use notifications::Notifications;
 pub use pubsub::{PubSub, SubscriptionKind};
 pub use read::Read;
 pub use script::{Call, Script, Source};
@@ -87,6 +89,8 @@ pub enum Command<'a> {
     ConfigGet(Args<'a>),
     /// `CONFIG SET maxmemory`, in bytes; 0 means no limit.
     SetMaxMemory(usize),
+    /// `CONFIG SET notify-keyspace-events`.
+    SetNotifications(Notifications),
     /// Concerns the slow log of this node.
     SlowLog(SlowLog),
     /// For operators of the group.
@@ -96,6 +100,17 @@ pub enum Command<'a> {
 }
 
 impl Command<'_> {
+    /// Whether the command concerns the keys of a database. As in Redis, channels belong to none.
+    pub const fn needs_database(&self) -> bool {
+        match self {
+            Self::Write(write) => !matches!(write, Write::Publish { .. }),
+            Self::Read(_)
+            | Self::Script(Script::Run(_))
+            | Self::Transaction(Transaction::Watch(_)) => true,
+            _ => false,
+        }
+    }
+
     /// The cost of answering the command from local state, in the steps of a [budget], besides the
     /// bytes of the reply. Reads, writes and scripts are charged separately.
     pub const fn steps(&self) -> usize {
@@ -183,9 +198,8 @@ pub enum Session<'a> {
     SetLibrary(&'a [u8]),
     /// `CLIENT SETINFO LIB-VER`.
     SetLibraryVersion(&'a [u8]),
-    /// `CLIENT NO-EVICT`, `CLIENT NO-TOUCH` and `CONFIG SET notify-keyspace-events`, which are
-    /// accepted but have no effect.
-    Ignored,
+    /// `CLIENT NO-EVICT` and `CLIENT NO-TOUCH`: kv evicts no clients, and records no reads.
+    AlreadySo,
 }
 
 impl Session<'_> {

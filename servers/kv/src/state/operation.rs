@@ -43,6 +43,7 @@
 //! | 35 | `Places` | key with its length, [`Places`] |
 //! | 36 | `Restore` | expiry as in kind 18, key with its length, a [`Dump`] |
 //! | 64, 65 | `Publish`, to a sharded channel | channel with its length, message to the end |
+//! | 66 | `ExactSums` | nothing |
 //! | 254 | `Shard` | a [`ShardChange`] |
 //!
 //! A comparison is one byte, 0 for equal or 1 for different, and then the value with its length.
@@ -74,7 +75,7 @@ use crate::state::types::zset::Places;
 use encoding::{TRANSACTION, version};
 pub use error::DecodeError;
 pub(crate) use layout::{Layout, layout, text};
-pub(crate) use number::decimal_sum;
+pub(crate) use number::{Decimal, decimal_sum};
 pub use number::{decimal, integer};
 pub use options::{Answer, Comparison, Condition, ExpireCondition, Expiry};
 pub use part::Part;
@@ -182,6 +183,9 @@ pub enum Change<'a> {
     /// Changes no key. It raises the log to [`Version::SEVENTH`], which allows longer strings and
     /// larger deletions.
     RaiseBounds,
+    /// Changes no key. It raises the log to [`Version::EIGHTH`], from which decimal numbers are
+    /// added exactly.
+    ExactSums,
     /// A part of an operation that is too long for one entry.
     Part(Part<'a>),
     /// Removes every key.

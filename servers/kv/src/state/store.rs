@@ -281,8 +281,7 @@ impl Store {
             Change::Add { key, by } => self.add(key, by),
             Change::Expire { key, at, condition } => self.expire(key, at, condition),
             Change::Persist { key } => self.persist(key),
-            // `GETDEL` is a `GETEX` whose expiry has already been reached.
-            Change::Take { key } => self.get_and_expire(key, Some(self.clock), audience),
+            Change::Take { key } => self.get_and_delete(key, audience),
             Change::GetAndExpire { key, at } => self.get_and_expire(key, at, audience),
             Change::Typed(key, time, ref change) => change
                 .inner()
@@ -294,7 +293,7 @@ impl Store {
             Change::Places(key, places) => places.apply(self, key),
             Change::Restore(key, at, dump) => self.restore(key, at, dump),
             Change::Shard(ref change) => self.change_shard(change),
-            Change::EnforceBudget | Change::RaiseBounds => Outcome::Done,
+            Change::EnforceBudget | Change::RaiseBounds | Change::ExactSums => Outcome::Done,
             Change::Clear => {
                 // Clearing counts as a change only for the watched keys that exist.
                 let entries = &self.entries;

@@ -28,8 +28,8 @@ pub(super) enum Table {
     Shards,
     /// Channels that begin with `__key`, which receive keyspace notifications.
     NoticeChannels,
-    /// Patterns that begin with `__key`. No other pattern receives notifications, so that
-    /// `PSUBSCRIBE *` behaves as on a Redis that has them turned off.
+    /// Patterns that begin with `__key`. Other patterns receive notifications only after a client
+    /// has selected some, so that `PSUBSCRIBE *` behaves as on a Redis with its default settings.
     NoticePatterns,
     /// Watchers of `__changes@PLACE__:KEY`, by their keys.
     Keys,

@@ -56,6 +56,8 @@ pub struct Ahead {
     /// and deletions that version 7 of the log's operations allows. The leader then has to commit
     /// an entry of that version first.
     pub needs_raised_bounds: bool,
+    /// Whether such a write has added decimal numbers, which calls for version 8 in the same way.
+    pub adds_decimals: bool,
 }
 
 /// The state of one key in the view.
@@ -91,6 +93,7 @@ impl Ahead {
         self.horizon = horizon;
         self.spent = 0;
         self.needs_raised_bounds = false;
+        self.adds_decimals = false;
         covered
     }
 

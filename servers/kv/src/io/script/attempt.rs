@@ -72,6 +72,11 @@ impl<'a> Attempt<'a> {
         self.now
     }
 
+    /// Whether the map is that of a shard.
+    pub fn is_sharded(&self) -> bool {
+        self.store.shard().is_some()
+    }
+
     /// Whether the attempt's replies depend on the contents of the map.
     pub fn has_read(&self) -> bool {
         self.has_read
@@ -154,6 +159,7 @@ impl<'a> Attempt<'a> {
         // The copies already contain the pending writes, so no further growth (0) has to be allowed
         // for.
         self.ahead.needs_raised_bounds |= cost.needs_raised_bounds(0);
+        self.ahead.adds_decimals |= cost.adds_decimals;
         if !self.spend(cost.steps.saturating_add(change.string_bytes())) {
             return;
         }

@@ -25,6 +25,9 @@ use super::{Attempt, bit, convert, json, msgpack, sha1, strings, structs};
 use crate::state::answer::for_each_request;
 use crate::state::command::{self, Call, Command, CommandError, Session};
 
+/// `redis.log` cuts its text to this length, as in Redis.
+const LOGGED_BYTES_MAX: usize = 1024;
+
 /// Lua instructions between time checks. It is low because a single instruction may copy all of a
 /// script's memory.
 const CHECK_INTERVAL: u32 = 32;
@@ -309,6 +312,19 @@ fn native(lua: &Lua, bounds: &Rc<Bounds>, run: &Rc<Run>) -> mlua::Result<Table> 
         None => Err(Error::runtime("wrong number of arguments")),
     };
     native.set("sha1hex", lua.create_function(sha1hex)?)?;
+
+    let log = |_: &Lua, (level, text): (f64, LuaString)| {
+        let text = text.as_bytes();
+        let text = text[..text.len().min(LOGGED_BYTES_MAX)].escape_ascii();
+        // Redis's levels are debug, verbose, notice and warning.
+        match level {
+            3.0.. => tracing::warn!("a script says: {text}"),
+            2.0.. => tracing::info!("a script says: {text}"),
+            _ => tracing::debug!("a script says: {text}"),
+        }
+        Ok(())
+    };
+    native.set("log", lua.create_function(log)?)?;
 
     // Each `RandomState` has different keys, seeded from the system's entropy. The top 53 bits of a
     // hash make a float from 0 up to 1.

@@ -127,7 +127,16 @@ function redis.set_repl(targets)
     error("all writes of a script are replicated", 2)
   end
 end
-function redis.log() end
+function redis.log(level, ...)
+  local words = {}
+  for index = 1, select("#", ...) do
+    local word = select(index, ...)
+    if type(word) == "string" or type(word) == "number" then
+      words[#words + 1] = word
+    end
+  end
+  native.log(tonumber(level) or redis.LOG_DEBUG, table.concat(words, " "))
+end
 
 -- Finishes a pcall or xpcall. describe raises again if a limit was exceeded, so none is catchable.
 local function caught(handle, is_done, ...)

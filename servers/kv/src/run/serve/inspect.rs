@@ -14,11 +14,12 @@ use crate::state::command::{self, Command, settings};
 use crate::state::store::string_bytes_max;
 
 impl Service<'_> {
-    /// Answers `CONFIG GET` for the patterns in `names`. This supplies the node's current numeric
+    /// Answers `CONFIG GET` for the patterns in `names`. This supplies the node's variable
     /// settings, and `settings::answer` adds the fixed ones.
     pub(super) fn answer_settings(&self, names: Args<'_>, encoder: &mut Encoder<'_>) {
-        let numbers: [(_, &dyn ToString); _] = [
+        let current: [(_, &dyn ToString); _] = [
             ("maxmemory", &self.node.quota.max()),
+            ("notify-keyspace-events", &self.engine.hub().notifications()),
             (
                 "proto-max-bulk-len",
                 &string_bytes_max(self.engine.readable()),
@@ -29,7 +30,7 @@ impl Service<'_> {
             ),
             ("slowlog-max-len", &slow_log::LEN_MAX),
         ];
-        settings::answer(names, &numbers, encoder);
+        settings::answer(names, &current, encoder);
     }
 
     /// Adds a request to the slow log if it was slow, unless it may contain a password.

@@ -21,7 +21,7 @@ use crate::base::budget::{EXCEEDED, STEPS_MAX};
 use crate::base::outbox::Job;
 use crate::base::watch::Instant;
 use crate::io::script::{Ahead, Attempt, Excess, Scripts};
-use crate::replicate::long::must_raise_bounds;
+use crate::replicate::long::{must_make_sums_exact, must_raise_bounds};
 use crate::replicate::replica::Outlook;
 use crate::state::answer::{PendingRead, PrecomputedReply, Reply, for_each_request};
 use crate::state::command::{self, Call, Command, Script};
@@ -78,9 +78,11 @@ impl Service<'_> {
         let speculation = self.speculate(job, watching, ahead);
         let not_served = if ahead.is_overloaded() {
             Some(self.pause())
-        } else if ahead.needs_raised_bounds && must_raise_bounds(self.engine) {
-            // The job needs the higher size limits of a later log version. Run it again once the
-            // entry that raises them is applied.
+        } else if (ahead.needs_raised_bounds && must_raise_bounds(self.engine))
+            || (ahead.adds_decimals && must_make_sums_exact(self.engine))
+        {
+            // The job needs a later version of the log. Run it again once the entry that raises the
+            // version is applied.
             Some(Served::NoRoom)
         } else {
             self.route_speculation(key, &speculation)

@@ -98,7 +98,9 @@ pub(super) fn describe(mut words: Words<'_>) -> Parsed<'_> {
     };
     Ok(Command::Describe(
         match word.to_ascii_uppercase().as_slice() {
+            b"COUNT" if !words.is_empty() => return Err(CommandError::arity_of("command", word)),
             b"COUNT" => Describe::Count,
+            b"LIST" if !words.is_empty() => return Err("COMMAND LIST takes no filter".into()),
             b"LIST" => Describe::List,
             b"INFO" => Describe::Some(words.rest()),
             b"DOCS" => Describe::Docs(words.rest()),
@@ -117,10 +119,9 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
     match word.to_ascii_uppercase().as_slice() {
         b"GET" if words.is_empty() => Err(CommandError::arity_of("config", word)),
         b"GET" => Ok(Command::ConfigGet(words.rest())),
-        // Applications enable keyspace notifications at startup. Here they are always enabled.
         b"SET" => match (words.next(), words.next(), words.next()) {
-            (Some(name), Some(_), None) if is(name, "notify-keyspace-events") => {
-                Ok(Command::Session(Session::Ignored))
+            (Some(name), Some(letters), None) if is(name, "notify-keyspace-events") => {
+                super::Notifications::parse(letters).map(Command::SetNotifications)
             }
             (Some(name), Some(size), None) if is(name, "maxmemory") => {
                 super::settings::bytes(size).map(Command::SetMaxMemory).ok_or(CommandError::Other(
@@ -194,9 +195,9 @@ pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::Delete(Strings::EMPTY)))
 }
 
-/// `RAFT.UPGRADE` commits an entry that raises the log's version, and with it the size limits.
+/// `RAFT.UPGRADE` commits an entry that raises the log to the latest version.
 pub(super) fn raft_upgrade(_: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Write(super::Write::RaiseBounds))
+    Ok(Command::Write(super::Write::ExactSums))
 }
 
 pub(super) fn multi(_: Words<'_>) -> Parsed<'_> {

@@ -80,7 +80,7 @@ pub(super) fn client(mut words: Words<'_>) -> Parsed<'_> {
         }
         b"no-evict" | b"no-touch" if words.is_empty() => return Err(arity()),
         b"no-evict" | b"no-touch" => {
-            words.one_of(&[("ON", Session::Ignored), ("OFF", Session::Ignored)])?
+            words.one_of(&[("ON", Session::AlreadySo), ("OFF", Session::AlreadySo)])?
         }
         b"info" => {
             words.end().map_err(|_| arity())?;

@@ -1,9 +1,9 @@
 //! Parses the commands that monitoring tools use: `MEMORY USAGE`, `OBJECT` and `SLOWLOG`.
 //!
 //! The command table calls each parser with `Words`, a cursor over the arguments after the
-//! command's name. `MEMORY USAGE` and `OBJECT` are reads, which `Aspect::answer` answers. Where kv
-//! does not track a property, it gives a plausible answer in Redis's terms, so that those tools
-//! keep working.
+//! command's name. `MEMORY USAGE` and `OBJECT` are reads, which `Aspect::answer` answers. Reads leave no
+//! trace, so the questions about a key's use get an error, as in Redis under an eviction policy
+//! that does not track them.
 
 use resp::encode::Encoder;
 
@@ -55,8 +55,7 @@ impl Aspect {
             Self::Memory => encoder.count(bytes),
             Self::Encoding => encoder.bulk(encoding(value).as_bytes()),
             Self::References => encoder.count(1),
-            // Reads are not recorded, so any key may just have been used.
-            Self::IdleTime => encoder.count(0),
+            Self::IdleTime => encoder.error("ERR kv evicts no keys, idle time not tracked."),
             Self::Frequency => encoder.error(
                 "ERR An LFU maxmemory policy is not selected, access frequency not tracked.",
             ),

@@ -9,24 +9,23 @@ use resp::encode::Encoder;
 
 /// The settings with fixed values. `redis-benchmark` reads `save` and `appendonly` to report how
 /// durable a server is.
-const SETTINGS: [(&str, &str); 7] = [
+const SETTINGS: [(&str, &str); 6] = [
     ("appendfsync", "always"),
     ("appendonly", "yes"),
     ("cluster-enabled", "yes"),
     ("databases", "1"),
     ("maxmemory-policy", "noeviction"),
-    ("notify-keyspace-events", "AKE"),
     ("save", ""),
 ];
 
-/// Answers `CONFIG GET` with the settings that match one of the patterns in `names`. `numbers`
-/// holds this node's numeric settings, which are added to the fixed ones.
-pub fn answer(names: Args<'_>, numbers: &[(&str, &dyn ToString)], encoder: &mut Encoder<'_>) {
+/// Answers `CONFIG GET` with the settings that match one of the patterns in `names`. `current`
+/// holds this node's variable settings, which are added to the fixed ones.
+pub fn answer(names: Args<'_>, current: &[(&str, &dyn ToString)], encoder: &mut Encoder<'_>) {
     let fixed = SETTINGS.iter().map(|&(name, text)| (name, text.to_owned()));
-    let numbers = numbers
+    let current = current
         .iter()
-        .map(|&(name, number)| (name, number.to_string()));
-    let mut found: Vec<_> = fixed.chain(numbers).collect();
+        .map(|&(name, value)| (name, value.to_string()));
+    let mut found: Vec<_> = fixed.chain(current).collect();
     found.sort_unstable();
     found.retain(|(setting, _)| {
         names

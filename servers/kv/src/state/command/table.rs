@@ -325,7 +325,7 @@ static GENERAL: &[Specification] = rows! {
     "dump" 2 Generic ReadOnly First "" value::dump, "Returns the value of a key, encoded for RESTORE.";
     "restore" -4 Generic Write First "REPLACE ABSTTL IDLETIME FREQ" value::restore, "Gives a key a value that DUMP returned.";
     "touch" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
-    "object" -2 Generic ReadOnly Second "ENCODING FREQ IDLETIME REFCOUNT" inspect::object, "Describes the value of a key in the terms of Redis.";
+    "object" -2 Generic ReadOnly Second "ENCODING REFCOUNT" inspect::object, "Describes the value of a key in the terms of Redis.";
     "memory" -2 Server ReadOnly Second "USAGE" inspect::memory, "Returns how many bytes a key takes.";
     "slowlog" -2 Server Admin None "GET LEN RESET" inspect::slow_log, "Lists what has kept this node busy for long.";
     "dbsize" 1 Server ReadOnly None "" keys::count, "Counts the keys.";

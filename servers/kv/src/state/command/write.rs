@@ -66,6 +66,9 @@ pub enum Write<'a> {
     /// Raises the limits on the length of a string and the size of a deletion to those of version 7
     /// of the log. The leader proposes it before the first entry that may need them.
     RaiseBounds,
+    /// Raises the log to version 8, in which decimal numbers are added exactly. The leader proposes
+    /// it before the first entry that adds them.
+    ExactSums,
     /// A part of a write that is too long for one entry, with the stamp of that write.
     Part(Timestamp, Part<'a>),
     /// A change to this group's sharding state.
@@ -135,8 +138,8 @@ impl<'a> Write<'a> {
             Self::Untimed(change) => {
                 matches!(change, Change::DeleteIf { .. } | Change::Take { .. })
             }
-            // A large deletion may have to wait for this entry, so the entry counts as a deletion.
-            Self::RaiseBounds => true,
+            // A large deletion may have to wait for such an entry, so it counts as a deletion.
+            Self::RaiseBounds | Self::ExactSums => true,
             _ => false,
         }
     }
@@ -197,6 +200,7 @@ impl<'a> Write<'a> {
             Self::Restore(key, at, dump) => Change::Restore(key, at.map(|at| at.since(now)), dump),
             Self::EnforceBudget => Change::EnforceBudget,
             Self::RaiseBounds => Change::RaiseBounds,
+            Self::ExactSums => Change::ExactSums,
             Self::Part(_, part) => Change::Part(part),
             Self::Shard(change) => Change::Shard(change),
             Self::Clear => Change::Clear,

@@ -51,6 +51,7 @@ const RESTORE: u8 = 36;
 const SEVENTH_LAST: u8 = 63;
 const PUBLISH: u8 = 64;
 const PUBLISH_SHARDED: u8 = 65;
+const EXACT_SUMS: u8 = 66;
 pub(super) const SHARD: u8 = 254;
 #[cfg(feature = "trial")]
 const TRIAL: u8 = 0xff;
@@ -67,6 +68,7 @@ pub(super) const fn version(kind: u8) -> Version {
         TYPES_FIRST..=TYPES_LAST => Version::FIFTH,
         SHARD => Version::SIXTH,
         RAISE_BOUNDS..=SEVENTH_LAST => Version::SEVENTH,
+        EXACT_SUMS => Version::EIGHTH,
         _ => Version::FIRST,
     }
 }
@@ -102,6 +104,7 @@ impl<'a> Change<'a> {
             Change::Restore(..) => RESTORE,
             Change::EnforceBudget => ENFORCE_BUDGET,
             Change::RaiseBounds => RAISE_BOUNDS,
+            Change::ExactSums => EXACT_SUMS,
             Change::Part(_) => PART,
             Change::Shard(_) => SHARD,
             Change::Clear => CLEAR,
@@ -189,7 +192,7 @@ impl<'a> Change<'a> {
             }
             Change::Shard(change) => change.put(out),
             Change::Part(part) => part.put(out),
-            Change::Clear | Change::EnforceBudget | Change::RaiseBounds => {}
+            Change::Clear | Change::EnforceBudget | Change::RaiseBounds | Change::ExactSums => {}
             Change::Publish {
                 channel, message, ..
             } => {
@@ -258,6 +261,7 @@ impl<'a> Change<'a> {
             }
             ENFORCE_BUDGET => Change::EnforceBudget,
             RAISE_BOUNDS => Change::RaiseBounds,
+            EXACT_SUMS => Change::ExactSums,
             PART => Change::Part(Layout::take(rest)?),
             SHARD => Change::Shard(Layout::take(rest)?),
             CLEAR => Change::Clear,

@@ -46,6 +46,7 @@ impl<'a> Change<'a> {
             | Change::Clear
             | Change::EnforceBudget
             | Change::RaiseBounds
+            | Change::ExactSums
             | Change::Part(_)
             | Change::Shard(_)
             | Change::Publish { .. }
@@ -92,6 +93,7 @@ impl<'a> Change<'a> {
             | Change::Clear
             | Change::EnforceBudget
             | Change::RaiseBounds
+            | Change::ExactSums
             | Change::Part(_)
             | Change::Shard(_)
             | Change::Transaction(_)

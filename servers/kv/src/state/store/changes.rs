@@ -9,7 +9,7 @@ use super::{Audience, Outcome, Store, WrongType};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 use crate::state::operation::{
-    Answer, Comparison, Condition, ExpireCondition, Expiry, ValueChange, decimal, decimal_sum,
+    Answer, Comparison, Condition, Decimal, ExpireCondition, Expiry, ValueChange, decimal_sum,
     integer,
 };
 
@@ -90,6 +90,19 @@ impl Store {
             return Outcome::WrongType;
         };
         count(usize::from(comparison.is_met(current) && self.remove(key)))
+    }
+
+    /// Removes a key that holds a string, and returns the string.
+    pub(super) fn get_and_delete(&mut self, key: &[u8], audience: Audience) -> Outcome {
+        let Ok(current) = self.string(key, self.clock) else {
+            return Outcome::WrongType;
+        };
+        let outcome = previous_value(current, audience);
+        // A key that has expired is left to the sweep.
+        if current.is_some() {
+            self.remove(key);
+        }
+        outcome
     }
 
     /// Returns a key's string, and sets its expiry to `at`. `None` makes the key persistent, and a
@@ -251,10 +264,10 @@ impl Store {
         let Ok((current, expiry)) = self.string_or(key, b"0") else {
             return Outcome::WrongType;
         };
-        let Some((current, by)) = decimal(current).zip(decimal(by)) else {
+        let Some((current, by)) = Decimal::parse(current).zip(Decimal::parse(by)) else {
             return Outcome::Failed("ERR value is not a valid float".into());
         };
-        let Some(sum) = decimal_sum(current, by) else {
+        let Some(sum) = decimal_sum(current, by, self.version) else {
             return Outcome::Failed("ERR increment would produce NaN or Infinity".into());
         };
 
@@ -295,7 +308,8 @@ impl Store {
         };
 
         if is_met && at <= self.clock {
-            self.remove(key);
+            self.remove_entry(key);
+            self.touch_as(key, "expired");
         } else if is_met {
             self.change_expiry(key, Some(at));
         }

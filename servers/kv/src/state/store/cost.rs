@@ -61,6 +61,8 @@ pub struct Cost {
     pub variable_parts: usize,
     /// The length of the longest name of a stream consumer that it may create.
     pub consumer_len: usize,
+    /// Whether it adds decimal numbers, whose sum is exact only from [`Version::EIGHTH`] on.
+    pub adds_decimals: bool,
     /// The largest size that it needs under a limit that [`Version::SEVENTH`] raises: the length of
     /// a string, or the size of a deletion. Sizes are scaled so that the old limit is
     /// [`VALUE_BYTES_MAX`]. `None` if no such limit applies.
@@ -231,6 +233,7 @@ impl<'a> Estimate<'a> {
             | Change::DeleteIf { .. }
             | Change::EnforceBudget
             | Change::RaiseBounds
+            | Change::ExactSums
             | Change::Part(_)
             | Change::Publish { .. }
             | Change::Address { .. }
@@ -273,6 +276,7 @@ impl<'a> Estimate<'a> {
 
     /// Charges for adding the float `by` to `held`, which is a string or a hash field.
     pub(crate) fn add_decimal(&mut self, key: &'a [u8], held: Option<&[u8]>, by: &[u8]) {
+        self.cost.adds_decimals = true;
         let held = held.unwrap_or_default();
         let added = self.added(key);
         self.spend_on_key(ITEM + held.len().max(added.longest).max(added.string_len));

@@ -21,7 +21,8 @@ use hashring::hash::xx64;
 
 use super::{CollectionChange, Context, EmitCommand, Flush, ValueType};
 use crate::base::budget;
-use crate::state::operation::{DecodeError, Layout, decimal, decimal_sum, integer};
+use crate::base::version::Version;
+use crate::state::operation::{Decimal, DecodeError, Layout, decimal_sum, integer};
 use crate::state::store::{
     Effect, Estimate, Footprint, Input, Outcome, Sorted, Store, WrongType, count,
 };
@@ -191,8 +192,9 @@ impl Hash {
         }
     }
 
-    /// Applies a change. Returns the outcome for the client, and the effect on the key.
-    fn change(&mut self, change: &HashChange<'_>) -> (Outcome, Effect) {
+    /// Applies a change in a log of this version. Returns the outcome for the client, and the
+    /// effect on the key.
+    fn change(&mut self, change: &HashChange<'_>, version: Version) -> (Outcome, Effect) {
         match *change {
             HashChange::Set { pairs, is_counted } => {
                 let new = pairs
@@ -229,11 +231,11 @@ impl Hash {
                 (Outcome::Integer(sum), Effect::Changed)
             }
             HashChange::AddDecimal { field, by } => {
-                let current = self.get(field).map_or(Some(0.0), decimal);
-                let Some((current, by)) = current.zip(decimal(by)) else {
+                let current = Decimal::parse(self.get(field).unwrap_or(b"0"));
+                let Some((current, by)) = current.zip(Decimal::parse(by)) else {
                     return Outcome::failure("ERR hash value is not a float");
                 };
-                let Some(sum) = decimal_sum(current, by) else {
+                let Some(sum) = decimal_sum(current, by, version) else {
                     return Outcome::failure("ERR increment would produce NaN or Infinity");
                 };
                 self.insert(field, sum.as_bytes());
@@ -347,7 +349,8 @@ impl<'a> CollectionChange<'a> for HashChange<'a> {
     }
 
     fn apply(&self, store: &mut Store, key: &[u8], _: Context) -> Result<Outcome, WrongType> {
-        Ok(store.edit::<Hash>(key, |hash| hash.change(self)))
+        let version = store.version();
+        Ok(store.edit::<Hash>(key, |hash| hash.change(self, version)))
     }
 }
 

@@ -28,7 +28,7 @@ pub const PIECE_BYTES_MAX: usize = 512 * 1024;
 
 #[cfg(not(feature = "trial"))]
 const _: () = assert!(
-    Version::LATEST.number() == Version::SEVENTH.number(),
+    Version::LATEST.number() == Version::EIGHTH.number(),
     "let `Cargo::version` find the values that only the new version can hold"
 );
 

@@ -1,0 +1,123 @@
+//! An option is carried out or refused, and what follows a refusal does not ignore it.
+
+use std::fs;
+
+use crate::subscribers::subscribe;
+use crate::support::{Client, Node, assert_says, refusal, succeed, wait_until};
+
+#[track_caller]
+fn say(client: &mut Client, line: &str) -> String {
+    client.call(&Vec::from_iter(line.split(' ')))
+}
+
+#[test]
+fn after_a_refused_select_no_command_reaches_database_0() {
+    const REFUSED: &str = "only database 0 exists";
+    let node = Node::alone_with("raft", &["--forward"]);
+    let client = &mut node.connect();
+    for (select, way_back) in [("SELECT 1", "SELECT 0"), ("SELECT one", "RESET")] {
+        assert_eq!(say(client, "SET a 1"), "+OK");
+        assert_says(say(client, select), "-ERR");
+        for line in ["FLUSHDB", "GET a", "DEL a", "WATCH a", "EVAL return 0"] {
+            assert_says(say(client, line), REFUSED);
+        }
+        for line in ["DEL a", "SELECT 0"] {
+            assert_eq!(say(client, "MULTI"), "+OK");
+            assert_says(say(client, line), REFUSED);
+            assert_says(say(client, "EXEC"), "-EXECABORT");
+        }
+        assert_eq!(say(client, "PING"), "+PONG");
+        assert_eq!(say(client, "PUBLISH news hello"), ":0");
+        assert_says(say(client, way_back), "+");
+        assert_eq!(say(client, "GET a"), "1");
+    }
+}
+
+#[test]
+fn what_kv_does_not_carry_out_is_refused() {
+    let node = Node::alone("raft");
+    let client = &mut node.connect();
+    say(client, "SET a 1");
+    for line in [
+        "OBJECT IDLETIME a",
+        "COMMAND LIST FILTERBY PATTERN get*",
+        "CONFIG SET notify-keyspace-events KEn",
+    ] {
+        assert!(say(client, line).starts_with("-ERR "), "{line}");
+    }
+}
+
+#[test]
+fn a_script_can_log_and_can_refuse_to_run_on_a_shard() {
+    let node = Node::alone("raft");
+    let script = "#!lua flags=no-cluster\nredis.log(redis.LOG_WARNING, 'a\\n', {}, 2) return 1";
+    assert_eq!(node.call(&["EVAL", script, "0"]), ":1");
+    assert_says(node.log(), "a script says: a\\n 2");
+    succeed(&["cluster", "create", "--member", &node.client.to_string()]);
+    assert_says(node.call(&["EVAL", script, "0"]), "'no-cluster' flag");
+}
+
+#[test]
+fn the_selected_notifications_reach_every_pattern() {
+    let node = Node::alone("raft");
+    let (client, mut all) = (&mut node.connect(), subscribe(&node, "psubscribe", "*"));
+    let mut assert_heard = |lines: &str, expected: &[&str]| {
+        for line in lines.split("; ").chain(["PUBLISH end now"]) {
+            assert!(!say(client, line).starts_with('-'), "{line}");
+        }
+        for message in expected.iter().chain(&["end now"]) {
+            let heard = all.answer().replace('\n', " ");
+            assert_eq!(heard, format!("pmessage * {message}"));
+        }
+    };
+    let select = |letters| format!("CONFIG SET notify-keyspace-events {letters}");
+
+    assert_heard("SET a 1", &[]);
+    assert_heard(&select("Ex"), &[]);
+    assert_heard(
+        "EXPIREAT a 1; MSET b 1 c 1; GETDEL b; GETEX c PXAT 1",
+        &["__keyevent@0__:expired a", "__keyevent@0__:expired c"],
+    );
+    assert_heard(&select("gK"), &[]);
+    assert_heard("SET a 1; GETDEL a", &["__keyspace@0__:a del"]);
+    let shown = node.call(&["CONFIG", "GET", "notify-keyspace-events"]);
+    assert_eq!(shown, "notify-keyspace-events\ngK");
+    assert_heard(&select(""), &[]);
+    assert_heard("SET a 1; DEL a", &[]);
+}
+
+#[test]
+fn a_node_that_had_a_password_does_not_start_without_one_unless_it_is_told_to() {
+    let mut node = Node::temporary(1);
+    let secret = node.directory.with_extension("secret");
+    fs::write(&secret, "sesame\n").unwrap();
+    let option = format!("--password-file={}", secret.display());
+    node.init();
+    node.options = vec![option.clone()];
+    node.start();
+    let client = &mut node.connect();
+    assert_eq!(say(client, "AUTH sesame"), "+OK");
+    wait_until("a leader", || say(client, "SET a 1") == "+OK");
+
+    let newcomer = Node::temporary(2);
+    succeed(&newcomer.words("join", &["--member", &node.client.to_string(), &option]));
+    node.kill();
+    for directory in [&node.directory, &newcomer.directory] {
+        let directory = directory.to_str().unwrap();
+        let said = refusal(&[
+            "serve",
+            "--exit-with-stdin",
+            "--insecure",
+            "--dir",
+            directory,
+        ]);
+        assert_says(said, "this node has had a password");
+    }
+
+    for options in [vec!["--no-password".into()], Vec::new()] {
+        node.options = options;
+        node.start();
+        assert_eq!(node.call(&["PING"]), "+PONG");
+        node.kill();
+    }
+}
