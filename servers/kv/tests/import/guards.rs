@@ -68,7 +68,7 @@ fn skipped_keys_stay_behind_and_a_field_that_gets_an_expiry_stops_the_import() {
     play(client, "HEXPIRE late 3600 FIELDS 1 a");
     import.ends(1, &["1 hashes use: \"late\""]);
 
-    let mut import = start("--follow --skip old:* --skip late");
+    let mut import = start("--follow --skip old:* --skip late --delete");
     import.wait_for("following");
     play(client, "SET old:2 1\nSET old:3 1 EX 3600");
     import.cut();
