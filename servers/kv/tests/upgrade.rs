@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
-use self::greeter::{Greeter, READS_ALL, READS_FIRST, READS_SECOND};
+use self::greeter::{Greeter, READS_ALL, READS_FIRST, READS_SECOND, READS_SEVENTH};
 use self::peers::{
     a_wiped_founder_is_stopped_by_released_members,
     an_older_copy_is_noticed_by_a_node_of_the_other_release,
@@ -27,6 +27,7 @@ use crate::support::{
 
 for_both! {
     #[slow] a_member_that_reads_less_holds_back_new_entries_and_is_sent_none;
+    #[slow] sums_stay_as_in_release_8_while_a_member_runs_that;
     #[ignore = "cargo xtask upgrade"] nodes_are_replaced_one_after_the_other_while_writes_go_on;
     #[ignore = "cargo xtask upgrade"] nothing_is_written_that_a_member_cannot_read;
     #[ignore = "cargo xtask upgrade"] a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart;
@@ -142,6 +143,28 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
         node.log()
     );
     assert_eq!(node.call(&["RAFT.TRIAL"]), "+OK", "the log has one");
+}
+
+fn sums_stay_as_in_release_8_while_a_member_runs_that(protocol: &str) {
+    let [mut node, member] = [1, 2].map(Node::temporary);
+    node.found(protocol);
+    node.start_and_lead();
+    let greeter = Greeter::listen(&node, &member, 7, READS_SEVENTH);
+    let (peer, client) = (member.peer.to_string(), member.client.to_string());
+    let added = node.call(&["RAFT.NODE", "ADD", "2", "7", &peer, &client]);
+    assert_eq!(added, "+OK");
+    wait_until("the member's version", || {
+        node.call(&["RAFT.UPGRADE"]) == "-ERR node 2 is to be upgraded first"
+    });
+
+    let sum = || {
+        node.call(&["DEL", "n"]);
+        node.call(&["INCRBYFLOAT", "n", "12345678901234567"])
+    };
+    wait_until("a rounded sum", || sum() == "12345678901234568");
+    assert_eq!(field(&node, "version").as_deref(), Some("4"));
+    greeter.say(READS_ALL);
+    wait_until("an exact sum", || sum() == "12345678901234567");
 }
 
 /// Three voters that run the earlier release, made by it.
