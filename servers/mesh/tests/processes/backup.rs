@@ -88,6 +88,29 @@ async fn a_backup_of_the_whole_mesh_restores_into_a_new_one() {
     restore_and_check(root).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_backup_that_may_lack_writes_needs_the_flag_partial() {
+    for (count, away_max) in [(2, 0), (4, 1)] {
+        let (mut cluster, root) = (start(count).await, tempfile::tempdir().unwrap());
+        talk(&cluster, 0, "SET key value -> +OK").await;
+        for away in 1..count {
+            cluster.kill(away).await.unwrap();
+            let is_noticed = |nodes: &str| nodes.matches("unreachable").count() == away;
+            cluster.wait(0, &["MESH.NODES"], is_noticed).await.unwrap();
+            let backup = format!("backup --member {} --to {away}", cluster.address(0));
+            let said = if away > away_max {
+                let refusal = run(root.path(), &backup).unwrap_err();
+                assert!(refusal.contains("--partial"), "{refusal}");
+                run(root.path(), &format!("{backup} --partial")).unwrap()
+            } else {
+                run(root.path(), &backup).unwrap()
+            };
+            assert_eq!(said.matches("it lacks any writes").count(), away, "{said}");
+            assert_eq!(fs::read_dir(root.path()).unwrap().count(), away);
+        }
+    }
+}
+
 fn fixture() -> Vec<u8> {
     fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/backup-1")).unwrap()
 }
@@ -134,9 +157,7 @@ fn a_damaged_backup_and_a_used_directory_are_refused() {
 #[tokio::test]
 async fn other_users_could_read_a_backup() {
     let root = tempfile::tempdir().unwrap();
-    let node = Process::serve(root.path(), "--dir 1 --id 1 --bootstrap")
-        .await
-        .unwrap();
+    let node = Process::found(root.path(), "1", "").await;
     run(
         root.path(),
         &format!("backup --member {} --to file", node.clients),
@@ -150,8 +171,7 @@ async fn other_users_could_read_a_backup() {
 async fn a_failed_backup_named_no_cure() {
     let root = tempfile::tempdir().unwrap();
     fs::write(root.path().join("password"), "secret").unwrap();
-    let options = "--dir 1 --id 1 --bootstrap --password-file password";
-    let node = Process::serve(root.path(), options).await.unwrap();
+    let node = Process::found(root.path(), "1", "--password-file password").await;
     let wrong_port = "--listen port, and give --tls-ca";
     for (member, options, cure) in [
         (node.peers, "--to file", wrong_port),
