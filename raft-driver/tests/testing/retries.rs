@@ -18,7 +18,10 @@ fn after_unknown() -> (Cluster<Sum>, Handle<Sum>) {
     let follower = leader % 3 + 1;
     let node = cluster.handle(follower);
     cluster.block_on(node.read(|_| ())).unwrap();
-    cluster.cut(leader, follower);
+    // On Paxos a follower also learns from the other follower.
+    for other in (1..=3).filter(|id| *id != follower) {
+        cluster.cut(other, follower);
+    }
     let call = node.with_timeout(SECOND).execute_once("a", &100);
     assert_eq!(cluster.block_on(call), Err(Error::Unknown));
     cluster.partition(&[follower]);
