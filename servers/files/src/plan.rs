@@ -27,8 +27,9 @@ pub use queue::Queue;
 /// the next plan.
 const STEPS_MAX: usize = 16_384;
 
-/// Up to three eligible servers for a chunk, in different zones where possible. They are chosen by
-/// rendezvous hashing, weighted by disk size. A draining server is never chosen.
+/// Up to three eligible servers for a chunk. Where possible they are in different zones, and those
+/// in one zone are on different machines. They are chosen by rendezvous hashing, weighted by disk
+/// size. A draining server is never chosen.
 pub fn preferred(
     servers: &Servers,
     chunk: ChunkId,
@@ -43,13 +44,11 @@ pub fn preferred(
         return Vec::new();
     };
 
-    // `hashring` takes a list of failure domains for each server. Here the zone is the only one.
-    let zone = |id| {
-        [servers
-            .get(&id)
-            .map_or(0, |server| crc32fast::hash(server.profile.zone.as_bytes()))]
+    let domains = |id| {
+        let profile = &servers[&id].profile;
+        [profile.zone.as_str(), profile.machine()].map(|name| crc32fast::hash(name.as_bytes()))
     };
-    let candidates = Candidates::new(&placement, Key::of(&chunk.to_bytes()), zone);
+    let candidates = Candidates::new(&placement, Key::of(&chunk.to_bytes()), domains);
     candidates.preferred(&mut [0; COPIES]).to_vec()
 }
 

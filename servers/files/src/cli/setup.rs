@@ -49,7 +49,8 @@ pub(super) struct NewServer {
     /// Hold no names, and ask other servers for them.
     #[arg(long, conflicts_with = "raft")]
     chunks_only: bool,
-    /// What fails together, such as a rack. The copies of a chunk go to different zones.
+    /// What fails together, such as a rack. The copies of a chunk go to different zones, and within
+    /// a zone to different machines, which the hosts of --peer tell apart.
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = zone)]
     zone: String,
 }

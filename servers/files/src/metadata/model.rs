@@ -176,6 +176,13 @@ pub struct Profile {
     pub disk_gib: u32,
 }
 
+impl Profile {
+    /// The host of its `peer` address. Servers with the same host fail together.
+    pub fn machine(&self) -> &str {
+        self.peer.rsplit_once(':').map_or("", |(host, _)| host)
+    }
+}
+
 /// The state of a server, as the leader has last recorded it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Health {
