@@ -90,6 +90,9 @@ pub struct Metadata {
     /// recovery until the operator allows servers to delete files again.
     #[serde(default)]
     unheard: Option<BTreeSet<ServerId>>,
+    /// The `--trash-time` of each server that holds the metadata. The longest counts.
+    #[serde(default)]
+    trash_times: BTreeMap<ServerId, Duration>,
     /// The wall time of the last command, in milliseconds since 1970.
     time: u64,
     /// The cluster's monotonic clock, `Context::elapsed`, at the last command.
@@ -99,7 +102,7 @@ pub struct Metadata {
 impl InMemory for Metadata {
     type Command = Command;
     type Answer = Result<Answer>;
-    const VERSION: u8 = 1;
+    const VERSION: u8 = 2;
 
     fn apply(&mut self, command: Command, context: &Context) -> Result<Answer> {
         let time = context.time.duration_since(std::time::UNIX_EPOCH);
@@ -135,6 +138,10 @@ impl InMemory for Metadata {
             }
             Command::Restored { seen, gap } => self.note_restore(seen, gap),
             Command::Recovered(recovery) => self.recover(recovery),
+            Command::TrashTime(server, time) => {
+                self.server(server)?;
+                self.trash_times.insert(server, time);
+            }
         }
         Ok(Answer::Done)
     }
@@ -257,8 +264,10 @@ impl Metadata {
             }
             Change::Expire(ages) => {
                 self.expire_servers(ages);
+                let recorded = self.trash_times.values().copied();
+                let trash_time = recorded.fold(ages.trash, Duration::max);
                 // Both must run, hence `|` and not `||`.
-                let has_more = self.expire_trash(ages.trash) | self.expire_upload(ages.upload);
+                let has_more = self.expire_trash(trash_time) | self.expire_upload(ages.upload);
                 return Ok(Answer::HasMore(has_more));
             }
             Change::Copied(chunk) => self.list_copy(chunk, sender, session),

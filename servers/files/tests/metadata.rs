@@ -276,6 +276,100 @@ fn a_suspect_is_waited_for_unless_one_copy_is_left_and_the_fewest_copies_come_fi
 }
 
 #[test]
+fn without_zones_copies_go_to_different_machines_and_the_repair_moves_those_that_did_not() {
+    let mut metadata = founded(7);
+    let set_machines = |metadata: &mut Metadata, machine: fn(u64) -> u64| {
+        for (id, server) in &mut metadata.view.servers {
+            server.profile.zone = "default".into();
+            server.profile.peer = format!("machine-{}:910{id}", machine(*id));
+        }
+    };
+    // The servers 4 to 7 share a machine.
+    let machine = |id: u64| id.min(4);
+    let count_crowded = |metadata: &Metadata| {
+        let machines = |chunk: &Chunk| {
+            BTreeSet::from_iter(chunk.copies.iter().map(|copy| machine(copy.server))).len()
+        };
+        let chunks = metadata.chunks.values();
+        chunks.filter(|chunk| machines(chunk) < COPIES).count()
+    };
+
+    // This places the copies as if each server had a machine of its own.
+    set_machines(&mut metadata, |id| id);
+    put(&mut metadata, "old", &Vec::from_iter(1..=40)).unwrap();
+    let crowded = count_crowded(&metadata);
+    assert!(crowded > 0);
+
+    set_machines(&mut metadata, machine);
+    put(&mut metadata, "new", &Vec::from_iter(41..=80)).unwrap();
+    assert_eq!(count_crowded(&metadata), crowded);
+
+    while let Some(&step) = plan(&metadata).0.first() {
+        let (sender, change) = match step {
+            Step::Copy { chunk, to, .. } => (to, Change::Copied(chunk)),
+            Step::Unlist(chunk, server) => (1, Change::Unlist(chunk, server)),
+        };
+        let Ok(Answer::Id(session)) = apply(&mut metadata, Command::Open(sender)) else {
+            panic!("server {sender} has no write session");
+        };
+        let command = Command::Change {
+            session,
+            number: 0,
+            settled: 0,
+            change,
+        };
+        apply(&mut metadata, command).unwrap();
+    }
+    assert_eq!(count_crowded(&metadata), 0);
+    assert!(metadata.chunks.values().all(|it| it.copies.len() == COPIES));
+}
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Four servers, of which server 4 has no copies and wants an hour, and an object in the trash.
+fn with_trash_time() -> Metadata {
+    let mut metadata = founded(4);
+    apply(&mut metadata, Command::TrashTime(4, HOUR)).unwrap();
+    put(&mut metadata, "a", &[]).unwrap();
+    put(&mut metadata, "a", &[]).unwrap();
+    metadata
+}
+
+#[test]
+fn the_longest_trash_time_counts_until_its_server_changes_it_or_has_left() {
+    let is_kept = |metadata: &mut Metadata| {
+        let ages = Ages {
+            trash: Duration::ZERO,
+            ..NEVER
+        };
+        change(metadata, Change::Expire(ages)).unwrap();
+        !metadata.trash.is_empty()
+    };
+    let mut metadata = with_trash_time();
+    apply(&mut metadata, Command::TrashTime(1, Duration::ZERO)).unwrap();
+    change(&mut metadata, Change::Health(4, Health::Down)).unwrap();
+    assert!(is_kept(&mut metadata));
+
+    let mut drained = metadata.clone();
+    change(&mut drained, Change::Drain(4)).unwrap();
+    assert!(!is_kept(&mut drained));
+
+    apply(&mut metadata, Command::TrashTime(4, Duration::ZERO)).unwrap();
+    assert!(!is_kept(&mut metadata));
+}
+
+#[test]
+fn the_formats_of_version_2_are_still_read() {
+    let command = Command::TrashTime(4, HOUR);
+    assert_eq!(command.version(), 2);
+    let frame = Frame::Whole(Message::Request(1, Request::Execute(Box::new(command))));
+    assert_eq!(frame.encode(), include_bytes!("specimens/commands-2"));
+    let saved = include_bytes!("specimens/names-2").to_vec();
+    let saved = Metadata::read(SnapshotReader::from_bytes(2, saved));
+    assert_eq!(saved.unwrap(), with_trash_time());
+}
+
+#[test]
 fn a_copy_is_not_unlisted_before_its_replacement_even_if_it_is_damaged() {
     let (mut metadata, id) = (founded(3), ChunkId(1, 1));
     put(&mut metadata, "a", &[1]).unwrap();

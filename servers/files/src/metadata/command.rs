@@ -44,6 +44,8 @@ pub enum Command {
     Restored { seen: SessionId, gap: u64 },
     /// Like `Restored`, and also merges in the servers that the recovering server knows.
     Recovered(Recovery),
+    /// Records how long a server wants objects to stay in the trash, in place of its earlier wish.
+    TrashTime(ServerId, Duration),
 }
 
 impl Command {
@@ -52,6 +54,7 @@ impl Command {
         match self {
             Self::Join(_) | Self::Open(_) | Self::Renew { .. } | Self::Restored { .. } => 0,
             Self::Recovered(_) => 1,
+            Self::TrashTime(..) => 2,
             Self::Change { change, .. } => change.version(),
         }
     }
@@ -226,7 +229,7 @@ pub struct Completion {
 /// The timeouts that `Change::Expire` applies.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Ages {
-    /// How long an object stays in the trash.
+    /// How long an object stays in the trash, unless a server has recorded a longer time.
     pub trash: Duration,
     /// How long a multipart upload may stay unfinished.
     pub upload: Duration,

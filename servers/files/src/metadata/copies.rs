@@ -161,6 +161,7 @@ impl Metadata {
             let is_drained = server.is_draining && server.copies == 0 && !may_find_copies;
             if is_drained {
                 self.retired.insert(*id);
+                self.trash_times.remove(id);
             }
             !is_drained
         });

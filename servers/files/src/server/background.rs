@@ -72,8 +72,10 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
         blocking(move || super::mark::set_may_move(&path, false)).await,
     );
 
+    let holds_metadata = contacts.own.raft.is_some();
     // Only `follow_view` ever returns, when this server has been drained.
     tokio::select! {
+        () = record_trash_time(node), if holds_metadata => {}
         () = follow_view(node, contacts) => {}
         () = keep_sessions(node) => {}
         () = keep_measuring(node) => {}
@@ -82,6 +84,17 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
     }
     tracing::info!("this server is drained and has left the cluster; its directory can be deleted");
     Ok(())
+}
+
+/// Records this server's `--trash-time` in the metadata, so that no other leader empties the trash
+/// sooner. During a rolling upgrade that succeeds only at its end. Never returns.
+async fn record_trash_time(node: &Node) {
+    let command = Command::TrashTime(node.agent.id, node.options.trash_time);
+    while let Err(error) = node.agent.execute(command.clone()).await {
+        tracing::debug!("cannot record --trash-time yet: {error}");
+        sleep(TICK).await;
+    }
+    std::future::pending().await
 }
 
 /// Stores a JSON file in the server's directory. Logs a failure, and returns whether it succeeded.

@@ -62,7 +62,8 @@ pub(crate) struct Options {
     pub(crate) intent: Option<Intent>,
     #[command(flatten)]
     pub(crate) peering: Peering,
-    /// How long deleted and replaced objects are kept. The leader's value counts.
+    /// How long deleted and replaced objects are kept. The longest value counts, among the servers
+    /// that hold the names.
     #[arg(long, value_name = "TIME", default_value = "1d", value_parser = time)]
     pub(crate) trash_time: Duration,
     /// How long a server is silent before its copies are replaced. The leader's value counts.

@@ -9,7 +9,7 @@
 use anyhow::{Context as _, Result};
 use node_io::{Directory as _, Folder};
 use raft_driver::GroupId;
-use raft_driver::server::{Handle, InMemory as _};
+use raft_driver::server::Handle;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -84,8 +84,8 @@ async fn advance(raft: &Handle<Metadata>, plan: &Plan) -> crate::Result<bool> {
     let last_session = raft.read(|metadata| metadata.last_session).await?;
     let is_done = last_session > plan.last_session;
     let status = raft.status();
-    if !is_done && status.is_leader() && status.common_version >= Metadata::VERSION {
-        let recovered = Command::Recovered(plan.recovery.clone());
+    let recovered = Command::Recovered(plan.recovery.clone());
+    if !is_done && status.is_leader() && status.common_version >= recovered.version() {
         raft.execute(&recovered).await??;
     }
     Ok(is_done)
