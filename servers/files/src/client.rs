@@ -17,6 +17,7 @@ use hyper::{Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use ring::{digest, hmac};
 use s3s::dto::{Timestamp, TimestampFormat};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -137,6 +138,14 @@ impl Key {
             self.id, self.secret
         )
     }
+}
+
+/// The XML of an error response.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Refusal {
+    code: Option<String>,
+    message: Option<String>,
 }
 
 /// An HTTP/1.1 client for one endpoint, which signs its requests and reuses its connections.
@@ -283,17 +292,14 @@ impl Client {
         }
 
         let xml = body.collect().await?.to_bytes();
-        let xml = String::from_utf8_lossy(&xml);
-        let code = elements(&xml, "Code")
-            .next()
-            .unwrap_or(head.status.to_string());
+        // The response to a `HEAD` has no body, and that of a proxy may be no XML.
+        let Refusal { code, message } = quick_xml::de::from_reader(&*xml).unwrap_or_default();
+        let code = code.unwrap_or(head.status.to_string());
         ensure!(
             code != "SignatureDoesNotMatch",
             "the secret key is wrong ({code})"
         );
-        let message = elements(&xml, "Message")
-            .next()
-            .unwrap_or("the server has refused".into());
+        let message = message.unwrap_or("the server has refused".into());
         bail!("{message} ({code})")
     }
 
@@ -316,27 +322,4 @@ impl Client {
         serde_json::from_slice(&answer)
             .context("the endpoint is not a server of this release of files")
     }
-}
-
-/// Returns the unescaped text of each XML element with this name. This is no full parser: the
-/// elements must have neither attributes nor children.
-pub fn elements(xml: &str, name: &str) -> impl Iterator<Item = String> {
-    // `&amp;` comes last, so that no text is unescaped twice.
-    let entities = [
-        ("&lt;", "<"),
-        ("&gt;", ">"),
-        ("&quot;", "\""),
-        ("&apos;", "'"),
-        ("&amp;", "&"),
-    ];
-    let texts = xml
-        .split('<')
-        .filter_map(move |tag| tag.strip_prefix(name)?.strip_prefix('>'));
-    texts.map(move |text| {
-        entities
-            .iter()
-            .fold(text.to_owned(), |text, &(entity, plain)| {
-                text.replace(entity, plain)
-            })
-    })
 }

@@ -230,10 +230,9 @@ async fn a_key_is_data_and_stays_text() -> Result<()> {
     for _ in 0..2 {
         put(server, "z%0D%0A%1B", "").await?;
     }
-    assert_eq!(
-        texts(&get(server, "?prefix=z").await?, "Key"),
-        ["z&#xD;&#xA;&#x1B;"]
-    );
+    let listed = get(server, "?prefix=z").await?;
+    assert_eq!(texts(&listed, "Key"), ["z\r\n\x1b"]);
+    has(str::from_utf8(&listed)?, "<Key>z&#xD;&#xA;&#x1B;</Key>");
     assert!(
         cluster
             .run("trash bucket z")

@@ -112,6 +112,56 @@ async fn signed_parameters_count_as_headers_and_harmless_headers_are_ignored() -
 }
 
 #[tokio::test]
+async fn repeated_headers_are_joined() -> Result<()> {
+    let cluster = start(2, "").await?;
+    let server = &cluster.servers[&1];
+    put(server, "a", "").await?;
+    let ask_with = async |line: &str, name: &str, signed: &str, sent: [&str; 2]| {
+        let mut headers = server.client.sign(line, &[(name, signed)], &[])?;
+        headers.insert(name.into(), sent.join(&format!("\r\n{name}: ")));
+        exchange(server, line, &headers, b"").await
+    };
+    let (line, colour) = ("PUT /bucket/a", "x-amz-meta-colour");
+    let forged = ask_with(line, colour, "red", ["red", "green"]).await?;
+    has(&forged, "SignatureDoesNotMatch");
+    let stored = ask_with(line, colour, "red,green", ["red", "green"]).await?;
+    has(&stored, "200 OK");
+    let shown = ask(server, "HEAD /bucket/a", &[]).await?;
+    has(&shown, "x-amz-meta-colour: red,green\r\n");
+
+    // The second value counts too.
+    let class = ["STANDARD", "GLACIER"];
+    let refusal = ask_with(line, "x-amz-storage-class", &class.join(","), class).await?;
+    has(&refusal, "NotImplemented");
+    Ok(())
+}
+
+#[tokio::test]
+async fn options_that_would_have_no_effect_are_refused() -> Result<()> {
+    let cluster = start(2, "").await?;
+    let server = &cluster.servers[&1];
+    put(server, "a", "data").await?;
+    let namespace = ("x-amz-bucket-namespace", "account-regional");
+    for (line, headers) in [
+        ("PUT /other", &[namespace][..]),
+        ("PUT /bucket/a", &[("x-amz-checksum-type", "COMPOSITE")]),
+        ("GET /bucket/a?cors=", &[]),
+        ("GET /bucket?attributes=", &[]),
+    ] {
+        has(&ask(server, line, headers).await?, "NotImplemented");
+    }
+    let digest = [
+        ("x-amz-acl", "private"),
+        ("x-amz-checksum-crc32", "AAAAAQ=="),
+    ];
+    for line in ["PUT /bucket?acl=", "PUT /bucket/a?acl="] {
+        has(&ask(server, line, &digest).await?, "BadDigest");
+    }
+    assert_eq!(get(server, "a").await?, "data");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_bucket_in_the_host_name_is_served_below_a_domain_and_never_means_another() -> Result<()>
 {
     let cluster = start(2, "--domain test --domain S3.test --domain bucket.example").await?;

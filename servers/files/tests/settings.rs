@@ -288,3 +288,51 @@ async fn a_bucket_keeps_its_first_location_and_a_delete_compares_size_and_time()
     refused(get(&cluster.servers[&1], "a").await, "NoSuchKey");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_new_bucket_gets_its_tags_or_is_not_created() -> Result<()> {
+    let cluster = start(1, "").await?;
+    let client = &cluster.servers[&1].client;
+    let configuration = |tags| {
+        format!(
+            "<CreateBucketConfiguration xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">\
+             <LocationConstraint>north</LocationConstraint><Tags>{tags}</Tags>\
+             </CreateBucketConfiguration>"
+        )
+    };
+    let valid = "<Tag><Key>team</Key><Value> a b </Value></Tag><Tag><Key>x</Key><Value/></Tag>";
+    for (tags, headers, error) in [
+        ("<Tag><Key>team</Key></Tag>", &[][..], "MalformedXML"),
+        ("<Tag><Key>aws:a</Key><Value/></Tag>", &[], "InvalidTag"),
+        (valid, &[("x-amz-checksum-crc32", "AAAAAQ==")], "BadDigest"),
+    ] {
+        let created = call(client, "PUT /tagged", headers, configuration(tags)).await;
+        refused(created, error);
+    }
+    assert_eq!(head(client, "HEAD /tagged", &[]).await?.0, 404);
+
+    call(client, "PUT /tagged", &[], configuration(valid)).await?;
+    assert_eq!(tags(client, "/tagged").await?, "team= a b ;x=;");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_leader_with_a_short_trash_time_spares_what_a_silent_server_wants_kept() -> Result<()> {
+    // Server 1 keeps the default of a day.
+    let mut cluster = start(3, "").await?;
+    for id in [2, 3] {
+        cluster.kill(id).await?;
+        cluster.serve_with(id, "--trash-time 1s --repair-after 1s")?;
+        cluster.settle().await?;
+    }
+    put(&cluster.servers[&1], "a", "kept").await?;
+    call(&cluster.servers[&1].client, "DELETE /bucket/a", &[], "").await?;
+    cluster.kill(1).await?;
+
+    // The command that declares server 1 down also expires the trash, a second or more later.
+    let is_down = async || holds(cluster.run("status").await?.contains("1  down"));
+    cluster.until(is_down).await?;
+    cluster.run("undelete bucket a").await?;
+    assert_eq!(get(&cluster.servers[&2], "a").await?, "kept");
+    Ok(())
+}

@@ -7,8 +7,9 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use files::client::{Client, elements};
+use files::client::Client;
 use files::local::{Cluster, Server};
+use quick_xml::events::Event;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -76,8 +77,20 @@ pub(crate) fn refused<T: std::fmt::Debug>(result: Result<T>, words: &str) {
     has(&format!("{:#}", result.expect_err(words)), words);
 }
 
+/// The unescaped text of each element with this name.
 pub(crate) fn texts(xml: &[u8], name: &str) -> Vec<String> {
-    elements(&String::from_utf8_lossy(xml), name).collect()
+    let mut reader = quick_xml::Reader::from_reader(xml);
+    let mut texts = Vec::new();
+    loop {
+        match reader.read_event().unwrap() {
+            Event::Start(tag) if tag.name().as_ref() == name.as_bytes() => {
+                let text = reader.read_text(tag.name()).unwrap().decode().unwrap();
+                texts.push(quick_xml::escape::unescape(&text).unwrap().into_owned());
+            }
+            Event::Eof => return texts,
+            _ => {}
+        }
+    }
 }
 
 pub(crate) fn header_lines(headers: &BTreeMap<String, String>) -> String {

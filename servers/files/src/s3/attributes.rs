@@ -8,7 +8,7 @@
 use s3s::dto::{self, ChecksumType};
 use s3s::{S3Request, S3Response, S3Result};
 
-use super::checksums::{fields, fill};
+use super::checksums::{self, fields, fill};
 use super::lists::{check_bucket, limit, owner};
 use super::objects::find;
 use super::{Reply, etag, name, timestamp, unsupported};
@@ -136,6 +136,7 @@ pub(super) async fn put_bucket_acl(
     node: &Node,
     request: S3Request<dto::PutBucketAclInput>,
 ) -> Reply<dto::PutBucketAclOutput> {
+    checksums::document(&request)?;
     check_private(request.input.access_control_policy.as_ref())?;
     check_bucket(node, &request.input.bucket).await?;
     Ok(S3Response::new(Default::default()))
@@ -145,6 +146,7 @@ pub(super) async fn put_object_acl(
     node: &Node,
     request: S3Request<dto::PutObjectAclInput>,
 ) -> Reply<dto::PutObjectAclOutput> {
+    checksums::document(&request)?;
     check_private(request.input.access_control_policy.as_ref())?;
     find(node, name!(request.input)).await?;
     Ok(S3Response::new(Default::default()))

@@ -90,7 +90,8 @@ impl S3Handler {
 
     /// Answers one request. Every failure becomes an error response.
     pub(crate) async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        rewrite::join_repeated(&mut head.headers);
         let request_body = RequestBody::new(&self.node, &head, body);
         let method = head.method.clone();
         let uri = head.uri.clone();
@@ -158,7 +159,7 @@ impl S3Handler {
                     .to_ascii_lowercase()
                     .starts_with(b"multipart/form-data")
             };
-            if request.headers().get_all(CONTENT_TYPE).iter().any(is_form) {
+            if request.headers().get(CONTENT_TYPE).is_some_and(is_form) {
                 return Err(unsupported("an upload from an HTML form"));
             }
         }

@@ -28,7 +28,7 @@ pub(super) const CONTENT: [&str; 6] = [
 /// The limit for the user's metadata, and separately for the content headers.
 const METADATA_BYTES_MAX: usize = 2048;
 
-/// The first value of a header. A value that is not UTF-8 reads as one replacement character.
+/// The value of a header. A value that is not UTF-8 reads as one replacement character.
 pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers
         .get(name)
@@ -47,15 +47,8 @@ pub(super) fn parameters(uri: &Uri) -> Vec<(String, String)> {
 
 /// Decodes a query string into names and values, in order.
 pub(super) fn pairs(query: &str) -> Vec<(String, String)> {
-    let decode = |text: &str| {
-        let text = text.replace('+', " ");
-        let bytes = urlencoding::decode_binary(text.as_bytes());
-        String::from_utf8_lossy(&bytes).into_owned()
-    };
-    let pairs = query.split('&').filter(|pair| !pair.is_empty());
-    let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    pairs
-        .map(|(name, value)| (decode(name), decode(value)))
+    form_urlencoded::parse(query.as_bytes())
+        .into_owned()
         .collect()
 }
 

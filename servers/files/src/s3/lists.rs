@@ -11,8 +11,7 @@ use s3s::dto::{self, CommonPrefix, EncodingType};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::uploads::{format_id, parse_id};
-use super::{Reply, access, etag, timestamp, unsupported};
-use crate::Error;
+use super::{Reply, access, checksums, etag, tags, timestamp, unsupported};
 use crate::client::encode_path;
 use crate::metadata::{Change, Listing, PAGE_MAX, Page, Query, QueryResult, Setting, Summary};
 use crate::server::Node;
@@ -76,11 +75,12 @@ fn region(constraint: dto::BucketLocationConstraint) -> Option<String> {
 }
 
 /// Creates a bucket. Creating it again succeeds, as in S3's region us-east-1. The region is only
-/// stored, and has no effect on where the data is.
+/// stored, and has no effect on where the data is. Tags replace those that the bucket has.
 pub(super) async fn create_bucket(
     node: &Node,
     request: S3Request<dto::CreateBucketInput>,
 ) -> Reply<dto::CreateBucketOutput> {
+    let tags = tags::of_new_bucket(&checksums::document(&request)?)?;
     let input = request.input;
     let configuration = input.create_bucket_configuration.unwrap_or_default();
     if configuration.bucket.is_some() || configuration.location.is_some() {
@@ -94,20 +94,16 @@ pub(super) async fn create_bucket(
     }
 
     let location = Some(format!("/{}", input.bucket));
-    let without_region = Change::CreateBucket(input.bucket.clone());
-    match configuration.location_constraint.and_then(region) {
-        None => node.agent.change(without_region).await?,
-        Some(region) => match node
-            .agent
-            .change(Change::CreateBucketIn(input.bucket, region))
-            .await
-        {
-            // During a rolling upgrade the newer command is refused. Drop the location then, as the
-            // older servers do.
-            Err(Error::Refused(_)) => node.agent.change(without_region).await?,
-            answer => answer?,
-        },
+    let create = match configuration.location_constraint.and_then(region) {
+        None => Change::CreateBucket(input.bucket.clone()),
+        Some(region) => Change::CreateBucketIn(input.bucket.clone(), region),
     };
+    node.agent.change(create).await?;
+    // If this fails, the client gets an error, and its retry sets the tags.
+    if tags.is_some() {
+        let tag = Change::Configure(input.bucket, Setting::Tags, tags);
+        node.agent.change(tag).await?;
+    }
     Ok(S3Response::new(dto::CreateBucketOutput { location }))
 }
 

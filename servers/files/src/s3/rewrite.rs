@@ -1,13 +1,14 @@
 //! Rewrites the head of a request where the crate `s3s` would refuse or overlook something that S3
-//! accepts. `gate` calls [`head`] before it passes a request to `s3s`.
+//! accepts. `gate` calls [`join_repeated`] and [`head`] before it passes a request to `s3s`.
 //!
-//! There are three rewrites. `x-amz-*` query parameters become headers. A header that `s3s` cannot
-//! parse is *hidden*: renamed with a prefix. And a request for a region that `s3s` refuses is
-//! signed again for the default region.
+//! There are four rewrites. The values of a repeated header are joined. `x-amz-*` query parameters
+//! become headers. A header that `s3s` cannot parse is *hidden*: renamed with a prefix. And a
+//! request for a region that `s3s` refuses is signed again for the default region.
 //!
 //! A rewrite never makes an invalid signature valid, and never lets a signature allow more than the
 //! client signed. `s3s` still checks every request afterwards:
 //!
+//! - A signature covers a repeated header in the same joined form.
 //! - A query parameter becomes a header before that check, so the check covers either the parameter
 //!   or the header.
 //! - A signed header is hidden from `s3s` only after the signature has been verified here. The
@@ -17,7 +18,7 @@
 use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
-use hyper::header::HeaderValue;
+use hyper::header::{HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use s3s::auth::S3Auth as _;
 use s3s::dto::{Range, Timestamp, TimestampFormat};
@@ -27,6 +28,20 @@ use s3s::{S3Result, s3_error};
 use super::Api;
 use super::headers::{CONTENT, HIDDEN, parameters, set, text};
 use crate::client::{Key, REGION, sha256};
+
+/// Joins the values of each repeated header with commas, as S3 does. Otherwise `s3s` would refuse
+/// some, and the handlers would see only the first value of the others.
+pub(super) fn join_repeated(headers: &mut HeaderMap) {
+    if headers.len() == headers.keys_len() {
+        return;
+    }
+    let join = |name: &HeaderName| {
+        let values = headers.get_all(name).into_iter().map(HeaderValue::as_bytes);
+        let joined = HeaderValue::from_bytes(&Vec::from_iter(values).join(&b','));
+        (name.clone(), joined.expect("a value may have commas"))
+    };
+    *headers = headers.keys().map(join).collect();
+}
 
 /// Returns the `x-amz-*` query parameters that count as headers, with their names in lower case.
 /// They are always signed: signature version 4 covers the whole query, and version 2 every
@@ -103,7 +118,7 @@ pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result {
     }
 
     for (name, value) in query_headers(&query) {
-        if headers.get_all(&name).iter().any(|sent| sent != value) {
+        if headers.get(&name).is_some_and(|sent| sent != value) {
             return Err(s3_error!(InvalidArgument, "{name:?} has two values"));
         }
         set(headers, &name, value)?;

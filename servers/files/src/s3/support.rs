@@ -92,6 +92,7 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, Stri
         operation,
         "PutObject" | "CopyObject" | "DeleteObject" | "DeleteBucket" | "CreateBucket"
     );
+    let is_plain_read = matches!(operation, "GetObject" | "ListObjects" | "ListObjectsV2");
     for (name, value) in query {
         let lower = name.to_ascii_lowercase();
         let is_known = match lower.as_str() {
@@ -100,6 +101,8 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, Stri
             // `s3s` has not recognised the subresource, and would overwrite or delete the object or
             // bucket itself.
             name if is_plain_write && SUBRESOURCES.contains(&name) => false,
+            // Likewise it would answer with the object's data, or with a list of objects.
+            name if is_plain_read && SUBRESOURCES.contains(&name) => name == "partnumber",
             // The parameter is part of the signature, or has become a header and is checked below.
             name if name.starts_with("x-amz-") => true,
             // boto3 repeats the signed headers in a presigned URL of version 2.
@@ -148,6 +151,7 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
             b"private" | b"bucket-owner-read" | b"bucket-owner-full-control"
         ),
         "expected-bucket-owner" | "source-expected-bucket-owner" => value == b"files",
+        "bucket-namespace" => value == b"global",
         "storage-class" => value == b"STANDARD",
         "bucket-object-lock-enabled" => value.eq_ignore_ascii_case(b"false"),
         "metadata-directive" | "tagging-directive" => matches!(value, b"COPY" | b"REPLACE"),
@@ -163,6 +167,10 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
         | "copy-source-if-none-match"
         | "copy-source-if-modified-since"
         | "copy-source-if-unmodified-since" => operation.contains("Copy"),
+        // An object that is written in one piece has no composite checksum.
+        "checksum-type" if matches!(operation, "PutObject" | "CopyObject") => {
+            value == b"FULL_OBJECT"
+        }
         "checksum-algorithm" | "checksum-mode" | "checksum-type" | "sdk-checksum-algorithm" => true,
         // These contain words of `FEATURES`, but are harmless: there is no object lock to bypass.
         "api-version" | "bypass-governance-retention" => true,

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use hyper::HeaderMap;
 use s3s::dto;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
+use serde::Deserialize;
 
 use super::headers::{pairs, text};
 use super::lists::{configure, setting};
@@ -64,6 +65,38 @@ fn from_xml(tagging: &dto::Tagging, count_max: usize) -> S3Result<Option<String>
         .collect();
     let tags = tags.ok_or_else(|| s3_error!(MalformedXML, "a tag has a key and a value"))?;
     encode(tags, count_max)
+}
+
+/// The part of a `CreateBucketConfiguration` that `s3s` does not read.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct NewBucket {
+    #[serde(default)]
+    tags: TagList,
+}
+
+#[derive(Default, Deserialize)]
+struct TagList {
+    #[serde(default, rename = "Tag")]
+    tags: Vec<Tag>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Tag {
+    key: String,
+    value: String,
+}
+
+/// Validates the tags in the body of a `CreateBucket`, and encodes them for storage.
+pub(super) fn of_new_bucket(document: &[u8]) -> S3Result<Option<String>> {
+    if document.is_empty() {
+        return Ok(None);
+    }
+    let bucket: NewBucket = quick_xml::de::from_reader(document)
+        .map_err(|_| s3_error!(MalformedXML, "a tag has a key and a value"))?;
+    let tags = bucket.tags.tags.into_iter().map(|tag| (tag.key, tag.value));
+    encode(tags.collect(), BUCKET_TAGS_MAX)
 }
 
 /// Decodes stored tags for a response.
