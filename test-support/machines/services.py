@@ -18,9 +18,9 @@ class Service(Cluster):
         return "paxos-example" if self.protocol == "paxos" else "cluster-example"
 
     def security(self, node: int) -> str:
-        return (
-            f"--tls {HOME}/{node}.pem {HOME}/{node}.key {AUTHORITY}" if self.tls else "--insecure"
-        )
+        """The HTTP ports need `--insecure` in any case."""
+        tls = f" --tls {HOME}/{node}.pem {HOME}/{node}.key {AUTHORITY}" if self.tls else ""
+        return f"--insecure{tls}"
 
     def serve(self, node: int, directory: str, how: str) -> None:
         self.start(

@@ -1,10 +1,14 @@
 //! Commands, reads and errors in terms of HTTP.
 
-use axum::extract::Request;
+use axum::body::{Body, Bytes};
+use axum::extract::{FromRequest as _, Request};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use raft_driver::server::{Call, Error, Handle, Refusal, SmallGroups, StateMachine};
+use ring::digest::{Context, SHA256};
 use serde::Deserialize;
+
+const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 /// An error response: its status, and a line that says what to do.
 pub struct Failure(pub StatusCode, pub String);
@@ -53,7 +57,7 @@ pub fn execute<S: StateMachine>(
     headers: &HeaderMap,
     command: &S::Command,
 ) -> Call<S::Answer> {
-    match headers.get("idempotency-key") {
+    match headers.get(IDEMPOTENCY_KEY) {
         Some(key) => node.execute_once(key, command),
         None => node.execute(command),
     }
@@ -106,4 +110,50 @@ pub(crate) async fn refuse_browsers(request: Request) -> Reply<Request> {
         true => Err(Failure::new(StatusCode::FORBIDDEN, why)),
         false => Ok(request),
     }
+}
+
+/// No route evaluates a condition such as `If-Match`, or writes a part of a value. So a request
+/// that asks for one must not run.
+pub(crate) async fn refuse_conditions(request: Request) -> Reply<Request> {
+    let mut names = request.headers().keys();
+    match names.find(|name| name.as_str().starts_with("if-") || *name == header::CONTENT_RANGE) {
+        Some(name) => {
+            let why = format!("the header {name} is not implemented");
+            Err(Failure(StatusCode::NOT_IMPLEMENTED, why))
+        }
+        None => Ok(request),
+    }
+}
+
+/// Replaces an `Idempotency-Key` with a digest of the key and its request. The driver answers a
+/// known key without a look at the command, so it would drop another request with the same key.
+///
+/// The body is read here, up to axum's default limit of 2 MiB.
+pub(crate) async fn bind_key_to_request(request: Request) -> Reply<Request> {
+    let Some(key) = request.headers().get(IDEMPOTENCY_KEY).cloned() else {
+        return Ok(request);
+    };
+    if !(1..=255).contains(&key.len()) {
+        let why = "an Idempotency-Key has 1 to 255 bytes";
+        return Err(Failure::new(StatusCode::BAD_REQUEST, why));
+    }
+    let (mut head, body) = request.into_parts();
+    let body = Bytes::from_request(Request::new(body), &()).await;
+    let body = body.map_err(|refusal| Failure(refusal.status(), refusal.body_text()))?;
+
+    // Only the body can contain a line break, so different requests give different texts.
+    let target = head.uri.path_and_query().map_or("", |it| it.as_str());
+    let mut digest = Context::new(&SHA256);
+    digest.update(key.as_bytes());
+    digest.update(format!("\n{} {target}\n", head.method).as_bytes());
+    digest.update(&body);
+
+    // The cluster remembers each key, so 128 bits are kept.
+    let digest = digest.finish();
+    let bound = String::from_iter(digest.as_ref()[..16].iter().map(|it| format!("{it:02x}")));
+    let bound = bound
+        .try_into()
+        .expect("a header may have hexadecimal digits");
+    head.headers.insert(IDEMPOTENCY_KEY, bound);
+    Ok(Request::from_parts(head, Body::from(body)))
 }

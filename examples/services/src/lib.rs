@@ -113,6 +113,10 @@ impl Ports {
         let files = rlimit::increase_nofile_limit(OPEN_FILES)?.min(OPEN_FILES) as usize;
         let clients = Port::open("--http", &options.http, files / 2).await?;
         let admin = Port::open("--admin", &options.admin, files / 4).await?;
+        if !options.insecure {
+            clients.ensure_loopback()?;
+            admin.ensure_loopback()?;
+        }
         Ok(Ports(clients, admin))
     }
 
@@ -125,7 +129,10 @@ impl Ports {
     ) -> Result<Option<Stop>> {
         let (closing, mut servers) = (watch::Sender::new(()), JoinSet::new());
         for (listener, router) in [(self.0, routes.clients), (self.1, routes.admin)] {
-            let router = router.layer(middleware::map_request(http::refuse_browsers));
+            let router = router
+                .layer(middleware::map_request(http::bind_key_to_request))
+                .layer(middleware::map_request(http::refuse_conditions))
+                .layer(middleware::map_request(http::refuse_browsers));
             let mut closing = closing.subscribe();
             let closed = async move { drop(closing.changed().await) };
             let server = axum::serve(listener, router).with_graceful_shutdown(closed);

@@ -86,9 +86,10 @@ pub struct Options {
     // A key that is given in place of its file begins with hyphens, and clap would quote it.
     #[arg(allow_hyphen_values = true)]
     tls: Vec<PathBuf>,
-    /// Allow peers outside loopback without TLS. Any process that reaches the port can be a member.
-    #[arg(long, conflicts_with = "tls")]
-    insecure: bool,
+    /// Allow ports without TLS outside loopback: --http, --admin, and without --tls that for peers.
+    /// Any process that reaches them can change the data and the members.
+    #[arg(long)]
+    pub(crate) insecure: bool,
 
     /// Where clients are served.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8001")]
@@ -155,8 +156,7 @@ impl Options {
         }
         if let [certificate, key, authority] = &self.tls[..] {
             builder = builder.tls(certificate, key, authority);
-        }
-        if self.insecure {
+        } else if self.insecure {
             builder = builder.insecure();
         }
         if let Some(intent) = self.intent {
@@ -220,8 +220,7 @@ impl Options {
         }
         if let [certificate, key, authority] = &self.tls[..] {
             builder = builder.tls(certificate, key, authority);
-        }
-        if self.insecure {
+        } else if self.insecure {
             builder = builder.insecure();
         }
         if let Some(intent) = self.intent {

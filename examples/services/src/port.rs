@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use node_io::{Complaints, net};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -38,18 +38,24 @@ impl Port {
         let listener = net::tokio::listen(address).await;
         let listener = listener
             .with_context(|| format!("cannot listen at {address:?}; choose another {flag}"))?;
-        let address = listener.local_addr()?;
-        if address.ip().is_loopback() {
-            tracing::info!("{flag} listens at {address}");
-        } else {
-            tracing::warn!("{flag} listens at {address}, without authentication or TLS");
-        }
+        tracing::info!("{flag} listens at {}", listener.local_addr()?);
         Ok(Self {
             flag,
             listener,
             slots: Arc::new(Semaphore::new(connections_max)),
             complaints: Complaints::default(),
         })
+    }
+
+    /// Fails if other machines can reach the port.
+    pub(crate) fn ensure_loopback(&self) -> Result<()> {
+        let (flag, address) = (self.flag, self.listener.local_addr()?);
+        ensure!(
+            address.ip().is_loopback(),
+            "{flag} has no authentication or TLS, so any client that reaches {address} could use \
+             it; listen on loopback, or give --insecure if only your proxy reaches it"
+        );
+        Ok(())
     }
 
     fn warn(&self, why: &str) {

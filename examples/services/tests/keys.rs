@@ -1,6 +1,7 @@
 //! The two key-value services, and the module that all services share.
 
 use std::fs;
+use std::process::Command;
 
 use harness::certificates::{Authority, LAST_YEAR, new_year};
 use harness::http::Client;
@@ -14,6 +15,8 @@ const SMALL_LOG: &str = "--snapshot-log-bytes=65536";
 on_both_protocols! {
     kv_over_tls_applies_a_repeated_request_once_and_reads_locally_without_a_majority,
     bad_requests_get_a_fitting_status_and_change_nothing,
+    an_idempotency_key_drops_only_a_repetition_of_its_own_request,
+    an_http_port_outside_loopback_needs_insecure,
     nodes_start_first_and_an_operator_creates_the_cluster,
     kv_replaces_a_member_restores_and_recovers,
     redb_replaces_a_member_restores_and_recovers,
@@ -89,6 +92,13 @@ fn bad_requests_get_a_fitting_status_and_change_nothing(protocol: Protocol) {
     let put = |header: &str| node.call_with("PUT /keys/b", header, "").status;
     assert_eq!(put(&format!("Idempotency-Key: {long}")), 400);
     assert_eq!(put("Origin: http://localhost"), 403);
+    for header in [
+        "If-None-Match: *",
+        "If-Match: \"a\"",
+        "Content-Range: bytes 0-0/2",
+    ] {
+        assert_eq!(put(header), 501, "{header}");
+    }
     assert_eq!(
         node.call("POST /backup", "").status,
         404,
@@ -102,6 +112,52 @@ fn bad_requests_get_a_fitting_status_and_change_nothing(protocol: Protocol) {
     assert_eq!(node.operate("POST /cluster", "").status, 409);
     assert_eq!(node.call("GET /keys", "").body, r#"["a"]"#);
     assert!(node.call("GET /keys/a", "").body == full);
+}
+
+fn an_idempotency_key_drops_only_a_repetition_of_its_own_request(protocol: Protocol) {
+    let mut nodes = nodes::<1>(KV, protocol, &[]);
+    bootstrap(&mut nodes);
+    let [node] = &nodes;
+    for (request, body) in [
+        ("PUT /keys/a", "x"),
+        ("POST /keys/a", "x"),
+        ("POST /keys/a", "y"),
+        ("POST /keys/b", "y"),
+        ("POST /keys/a", "x"),
+    ] {
+        let sent = node.call_with(request, "Idempotency-Key: 17", body);
+        sent.text().unwrap();
+    }
+    assert_eq!(node.call("GET /keys/a", "").body, "xxy");
+    assert_eq!(node.call("GET /keys/b", "").body, "y");
+}
+
+fn an_http_port_outside_loopback_needs_insecure(protocol: Protocol) {
+    let home = tempfile::tempdir().unwrap();
+    for (open, closed) in [("--http", "--admin"), ("--admin", "--http")] {
+        let mut command = Command::new(KV);
+        command.args(["--protocol", protocol, "--id=1", "--wait", "--dir=data"]);
+        command.args([
+            "--listen=127.0.0.1:0",
+            open,
+            "0.0.0.0:0",
+            closed,
+            "127.0.0.1:0",
+        ]);
+        // TLS between members does not protect these ports.
+        command.args(["--tls", "n1.pem", "n1.key", "ca.pem"]);
+        let output = command.current_dir(&home).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            said.contains(&format!("error: {open} has no authentication")),
+            "{said}"
+        );
+
+        // With the flag, the start goes on to the certificates, which do not exist.
+        let output = command.arg("--insecure").output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains("n1.pem") || said.contains("ca.pem"), "{said}");
+    }
 }
 
 fn nodes_start_first_and_an_operator_creates_the_cluster(protocol: Protocol) {
