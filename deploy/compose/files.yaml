@@ -17,6 +17,7 @@ x-node: &node
     interval: 5s
 x-environment: &environment
   SERVER: files
+  INSECURE: 1
   SEEDS: n1:9001 n2:9001 n3:9001
   PORT: 9001
   PEER_PORT: 9101

@@ -3,7 +3,8 @@
 #
 # The nodes find each other by name, and clients are sent to the published ports of 127.0.0.1. For
 # clients on other machines set KV_HOST to the name or address of this one before the first start,
-# publish the ports there, and give TLS_DIR and PASSWORD_FILE (see ../quorate-node).
+# publish the ports there, and replace INSECURE with TLS_DIR and PASSWORD_FILE (see
+# ../quorate-node).
 name: quorate-kv
 
 x-node: &node
@@ -20,6 +21,7 @@ x-node: &node
     interval: 5s
 x-environment: &environment
   SERVER: kv
+  INSECURE: 1
   SEEDS: n1:7001 n2:7002 n3:7003
   CLIENT_HOST: ${KV_HOST:-127.0.0.1}
 

@@ -278,6 +278,11 @@ def compose(server: str) -> None:
         others = [engine.containers[name] for name in NODES[1:]]
         engine.until("the removal", lambda: any(not it.execute(remove).returncode for it in others))
         settle(client)
+
+        print("without TLS_DIR and INSECURE, the script starts nothing")
+        unset = ["env", "-u", "INSECURE", "PASSWORD_FILE=/dev/null", "quorate-node", "serve"]
+        refusal = engine.containers["n1"].execute(unset)
+        assert refusal.returncode and b"set TLS_DIR, or INSECURE=1" in refusal.stderr
     if server == "kv":
         released = compose_file("servers/kv/compose.yaml", {})
         assert released["volumes"]["n1"]["name"] == "kv_n1"
