@@ -16,12 +16,12 @@ pub mod table;
 use core::str::FromStr;
 
 use resp::Protocol;
-use resp::decode::Args;
+use resp::decode::{Args, Decoder};
+use resp::encode::Encoder;
 
 pub use error::CommandError;
 pub use peer::Peer;
 
-use crate::members::Members;
 use crate::operation::Operation;
 use crate::wire;
 
@@ -31,14 +31,48 @@ pub const DO: &[u8] = b"CACHE.DO";
 /// A command, or why a request is none.
 pub type Parsed<'a> = Result<Command<'a>, CommandError>;
 
-/// An operation on one key.
-#[derive(Clone, Copy, Debug)]
+/// Work on one key.
+#[derive(Clone, Debug)]
 pub struct Task<'a> {
-    /// The operation.
-    pub operation: Operation<'a>,
+    /// What is done.
+    pub work: Work<'a>,
     /// The key.
     pub key: &'a [u8],
     forward_args: ForwardArgs<'a>,
+}
+
+/// What a task does to its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Work<'a> {
+    /// A single operation.
+    One(Operation<'a>),
+    /// Operations that take effect together; see [`crate::sequence`].
+    Sequence(Vec<Operation<'a>>),
+}
+
+impl Work<'_> {
+    /// The operations in order.
+    pub fn operations(&self) -> &[Operation<'_>] {
+        match self {
+            Self::One(operation) => core::slice::from_ref(operation),
+            Self::Sequence(operations) => operations,
+        }
+    }
+
+    /// Whether neither the effect nor the reply depends on the current value.
+    pub fn is_blind(&self) -> bool {
+        self.operations().first().is_some_and(Operation::is_blind)
+    }
+
+    /// Whether it can be retried at another node if its answer is lost.
+    pub fn is_repeatable(&self) -> bool {
+        match self {
+            Self::One(operation) => operation.is_repeatable(),
+            Self::Sequence(operations) => {
+                self.is_blind() || operations.iter().all(Operation::is_read)
+            }
+        }
+    }
 }
 
 /// The arguments with which a task is forwarded to another node.
@@ -46,6 +80,8 @@ pub struct Task<'a> {
 enum ForwardArgs<'a> {
     /// The whole request of a single-key command.
     All(Args<'a>),
+    /// The commands of a sequence, each behind the number of its words.
+    Sequence(Args<'a>),
     /// A command name and one key of a multi-key command.
     One([&'a [u8]; 2]),
     /// `SET`, and one key and value of an `MSET`.
@@ -56,7 +92,7 @@ impl<'a> Task<'a> {
     /// The task that reads `key`.
     pub fn get(key: &'a [u8]) -> Self {
         Self {
-            operation: Operation::Get,
+            work: Work::One(Operation::Get),
             key,
             forward_args: ForwardArgs::One([b"GET", key]),
         }
@@ -64,13 +100,74 @@ impl<'a> Task<'a> {
 
     /// Encodes the `CACHE.DO` request that forwards this task to another node.
     pub fn request(&self) -> Vec<u8> {
-        let mut request_args = vec![DO];
-        match &self.forward_args {
-            ForwardArgs::All(args) => request_args.extend(args.iter()),
-            ForwardArgs::One(args) => request_args.extend(args),
-            ForwardArgs::Pair(args) => request_args.extend(args),
+        wire::request(&[&[DO], &self.words()[..]].concat())
+    }
+
+    /// Encodes a `CACHE.DO` request for each of its operations.
+    pub fn single_requests(&self) -> Vec<Vec<u8>> {
+        match self.forward_args {
+            ForwardArgs::Sequence(args) => {
+                let tasks = peer::tasks_of_sequence(args).unwrap_or_default();
+                tasks.iter().map(Task::request).collect()
+            }
+            ForwardArgs::All(_) | ForwardArgs::One(_) | ForwardArgs::Pair(_) => {
+                vec![self.request()]
+            }
         }
-        wire::request(&request_args)
+    }
+
+    fn words(&self) -> Vec<&'a [u8]> {
+        match self.forward_args {
+            ForwardArgs::All(args) | ForwardArgs::Sequence(args) => args.iter().collect(),
+            ForwardArgs::One(words) => words.into(),
+            ForwardArgs::Pair(words) => words.into(),
+        }
+    }
+}
+
+/// Builds the `CACHE.DO` request that executes tasks on one key as a sequence.
+#[derive(Debug, Default)]
+pub struct SequenceRequest {
+    /// The encoded words after `CACHE.DO`.
+    bytes: Vec<u8>,
+    words: usize,
+    tasks: usize,
+}
+
+impl SequenceRequest {
+    /// Appends a task that has a single operation.
+    pub fn push(&mut self, task: &Task<'_>) {
+        let words = task.words();
+        let mut encoder = Encoder::new(&mut self.bytes, Protocol::Resp2);
+        encoder.bulk(words.len().to_string().as_bytes());
+        words.iter().for_each(|word| encoder.bulk(word));
+        self.words += 1 + words.len();
+        self.tasks += 1;
+    }
+
+    /// The number of tasks so far.
+    pub fn tasks(&self) -> usize {
+        self.tasks
+    }
+
+    /// The whole request.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut request = Vec::new();
+        let mut encoder = Encoder::new(&mut request, Protocol::Resp2);
+        encoder.array(1 + self.words);
+        encoder.bulk(DO);
+        request.extend(&self.bytes);
+        request
+    }
+}
+
+/// Parses an encoded `CACHE.DO` request, and passes its task to `run`. Returns `None` for any other
+/// request, and for one beyond [`wire::LIMITS`].
+pub fn with_task<T>(request: &[u8], run: impl FnOnce(&Task<'_>) -> T) -> Option<T> {
+    let mut decoder = Decoder::new(wire::LIMITS);
+    match parse(decoder.decode(request).ok()??.args) {
+        Ok(Command::Peer(Peer::Do(task))) => Some(run(&task)),
+        _ => None,
     }
 }
 
@@ -100,12 +197,21 @@ pub enum Command<'a> {
     Describe(Describe<'a>),
     /// A command about this node or the whole cluster.
     Server(Server),
+    /// `INFO`: return these sections of this node's statistics.
+    Info(Args<'a>),
     /// `CACHE.JOIN`: join the cluster of the node at this `HOST:PORT`.
     Join(&'a str),
-    /// `CACHE.MEET`, the handshake of another node, with its cluster name and its member list.
-    Meet(&'a [u8], Members),
+    /// `CACHE.MEET`, the handshake of another node, with the name of its cluster.
+    Meet(&'a [u8]),
     /// A request from another node.
     Peer(Peer<'a>),
+}
+
+impl Command<'_> {
+    /// Whether it concerns all keys, so that it waits for earlier commands, and later ones for it.
+    pub fn is_barrier(&self) -> bool {
+        matches!(self, Self::Server(Server::DbSize | Server::FlushAll))
+    }
 }
 
 /// A command that affects only the connection.
@@ -115,16 +221,21 @@ pub enum Session<'a> {
     Ping(Option<&'a [u8]>),
     /// Reply with the argument.
     Echo(&'a [u8]),
-    /// Switch to this protocol version, if one is given, and describe the server.
-    Hello(Option<Protocol>),
+    /// Switch to this protocol version and take this name, if they are given, and describe the
+    /// server.
+    Hello(Option<Protocol>, Option<&'a [u8]>),
+    /// Give the connection this name, or none if it is empty.
+    SetName(&'a [u8]),
+    /// Return the connection's name.
+    GetName,
+    /// `SELECT 0`
+    Select,
     /// Return the connection's id.
     Id,
     /// Reply `OK`, and do nothing.
     Ignored,
     /// Reply with an empty map.
     Nothing,
-    /// Reply with a null.
-    Null,
     /// Close the connection.
     Quit,
 }
@@ -154,8 +265,6 @@ pub enum Describe<'a> {
 /// A command about this server or the whole cluster.
 #[derive(Clone, Copy, Debug)]
 pub enum Server {
-    /// Return this node's statistics.
-    Info,
     /// Return the number of values on this node.
     DbSize,
     /// Remove all values from all nodes.

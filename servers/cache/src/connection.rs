@@ -8,6 +8,8 @@
 
 mod batch;
 mod order;
+mod refusals;
+mod sequences;
 mod unproven;
 
 use core::future::poll_fn;
@@ -28,14 +30,15 @@ use tokio::time::timeout;
 
 use crate::answer::{Answer, Answers};
 use crate::batch_budget::Share;
-use crate::command::{self, Command, Parsed, Peer, Server, Session, table};
-use crate::info;
-use crate::members::Members;
+use crate::command::{self, Command, Parsed, Peer, Server, Session, Task, table};
 use crate::node::Node;
 use crate::operation::Outcome;
+use crate::{info, wire};
 
 use batch::{Part, Queued, Room};
 use order::Order;
+use refusals::Refusals;
+use sequences::Sequences;
 pub use unproven::{Budget, Unproven};
 
 /// The most requests of one connection that may be unanswered.
@@ -62,7 +65,12 @@ struct Connection {
     unproven: Option<Unproven>,
     /// Whether the other end is a node that has passed the `CACHE.MEET` handshake.
     has_met: bool,
+    /// Whether the next request waits until the node no longer holds its clients.
+    is_held: bool,
     protocol: Protocol,
+    /// The name that `CLIENT GETNAME` reports, if it is not empty.
+    name: Vec<u8>,
+    refusals: Refusals,
     /// The started requests whose replies are not in `out` yet, oldest first.
     waiting: VecDeque<Waiting>,
     /// The commands since `MULTI`, until `EXEC` or `DISCARD`.
@@ -72,6 +80,8 @@ struct Connection {
     parts: Vec<Part>,
     /// The memory of a batch, from its `EXEC` until all its parts have started.
     parts_share: Option<Share>,
+    /// The tasks of the running batch that take effect together.
+    sequences: Sequences,
     /// Keeps this connection's commands on each key in order.
     order: Order,
     /// Encoded replies. The buffer is cleared only when all of it has been sent.
@@ -96,12 +106,16 @@ pub async fn run(
         from: stream.peer_addr()?,
         unproven: Some(unproven),
         has_met: false,
+        is_held: false,
         protocol: Protocol::default(),
+        name: Vec::new(),
+        refusals: Refusals::default(),
         waiting: VecDeque::new(),
         queued: None,
         room: Room::Enough,
         parts: Vec::new(),
         parts_share: None,
+        sequences: Sequences::default(),
         order: Order::default(),
         out: Vec::new(),
         is_closing: false,
@@ -147,8 +161,8 @@ pub async fn run(
         }
 
         let awaits_room = connection.room == Room::Awaited;
-        let can_read =
-            !connection.is_closing && !has_parts && !awaits_room && connection.has_room();
+        let is_paused = has_parts || awaits_room || connection.is_held;
+        let can_read = !connection.is_closing && !is_paused && connection.has_room();
         let is_pending = |first: &Waiting| !first.answers.is_known();
         let is_waiting = connection.waiting.front().is_some_and(is_pending);
         let unsent = connection.out.get(sent..).unwrap_or_default();
@@ -166,6 +180,7 @@ pub async fn run(
                     connection.room = Room::Overdue;
                 }
             }
+            () = connection.node.released(), if connection.is_held => connection.is_held = false,
             // There is nothing left to send, to wait for or to read.
             else => break,
         }
@@ -197,8 +212,14 @@ async fn wait_for_answers(first: Option<&mut Waiting>) {
 impl Connection {
     /// Whether another request may be started.
     fn has_room(&self) -> bool {
-        let is_behind_barrier = self.waiting.back().is_some_and(|last| last.is_barrier);
-        !is_behind_barrier && self.waiting.len() < WAITING_MAX && self.out.len() < KEPT_BYTES_MAX
+        !self.is_behind_barrier()
+            && self.waiting.len() < WAITING_MAX
+            && self.out.len() < KEPT_BYTES_MAX
+    }
+
+    /// Whether the latest request concerns all keys, and is unanswered.
+    fn is_behind_barrier(&self) -> bool {
+        self.waiting.back().is_some_and(|last| last.is_barrier)
     }
 
     /// Encodes the replies that are ready, in request order. Returns whether there were any.
@@ -218,9 +239,16 @@ impl Connection {
     fn start_requests(&mut self, decoder: &mut Decoder, arrived: &[u8]) -> usize {
         let mut consumed = 0;
         while self.start_parts() && self.has_room() && !self.is_closing {
+            if self.has_met {
+                decoder.limit(wire::LIMITS);
+            }
             match decoder.decode(arrived.get(consumed..).unwrap_or_default()) {
                 Ok(None) => break,
                 Ok(Some(request)) if http::must_close(&request) => self.is_closing = true,
+                Ok(Some(request)) if self.node.is_holding() && is_from_client(request.args) => {
+                    self.is_held = true;
+                    break;
+                }
                 Ok(Some(request)) => {
                     if !request.args.is_empty() {
                         self.start_request(request.args);
@@ -242,10 +270,12 @@ impl Connection {
 
     /// Starts one request, or queues it if it follows `MULTI`.
     fn start_request(&mut self, args: Args<'_>) {
-        let command = command::parse(args);
-        if command.as_ref().is_ok_and(|parsed| self.is_foreign(parsed)) {
-            // Close without a reply: an earlier release would take any reply as a sign that this
-            // node is a live member of its cluster.
+        let name = args.at(0).unwrap_or_default();
+        let command = self.refusals.check(name, command::parse(args));
+        if matches!(command, Ok(Command::Peer(_))) && !self.has_met {
+            // Close without a reply: a node that sends no handshake would take any reply as a sign
+            // that this node is a live member of its cluster.
+            self.node.warn_of_stranger(self.from);
             self.is_closing = true;
             return;
         }
@@ -253,10 +283,7 @@ impl Connection {
             return;
         }
 
-        let is_barrier = matches!(
-            command,
-            Ok(Command::Server(Server::DbSize | Server::FlushAll))
-        );
+        let is_barrier = command.as_ref().is_ok_and(Command::is_barrier);
         let answers = self.start(command);
         self.waiting.push_back(Waiting {
             protocol: self.protocol,
@@ -274,27 +301,13 @@ impl Connection {
         });
     }
 
-    /// Whether `command` comes from a node of another cluster that has not sent `CACHE.MEET`. Only
-    /// a heartbeat carries a member list. Other requests between nodes are checked with an empty
-    /// one.
-    fn is_foreign(&self, command: &Command<'_>) -> bool {
-        let members = match command {
-            _ if self.has_met => return false,
-            Command::Peer(Peer::Beat { members, .. }) => members,
-            Command::Peer(_) => &Members::default(),
-            _ => return false,
-        };
-        // Earlier releases have no handshake, and count as nodes without a cluster name.
-        self.node.admit(self.from, b"", members).is_err()
-    }
-
     /// Handles `CACHE.MEET`. A node of another cluster gets an error, and is disconnected.
-    fn meet(&mut self, name: &[u8], members: &Members) -> Answers {
-        let admitted = self.node.admit(self.from, name, members);
+    fn meet(&mut self, name: &[u8]) -> Answers {
+        let admitted = self.node.admit(self.from, name);
         self.has_met = admitted.is_ok();
         self.is_closing = admitted.is_err();
         match admitted {
-            Ok(()) => Answers::One(Answer::Now(Outcome::Ok)),
+            Ok(reply) => Answers::One(Answer::Now(reply)),
             Err(text) => error_reply(text),
         }
     }
@@ -305,12 +318,10 @@ impl Connection {
             self.unproven = None;
         }
         match command {
-            Ok(Command::Meet(name, members)) => self.meet(name, &members),
-            Ok(Command::One(task)) => Answers::One(self.order.execute(&self.node, &task)),
+            Ok(Command::Meet(name)) => self.meet(name),
+            Ok(Command::One(task)) => Answers::One(self.execute(&task)),
             Ok(Command::Many(gather, tasks)) => {
-                let answers = tasks
-                    .iter()
-                    .map(|task| self.order.execute(&self.node, task));
+                let answers = tasks.iter().map(|task| self.execute(task));
                 Answers::Many(gather, answers.collect())
             }
             Ok(Command::GetMany(keys)) => {
@@ -319,6 +330,9 @@ impl Connection {
             Ok(Command::Batch(command)) => self.batch_command(command),
             Ok(Command::Peer(request)) => Answers::One(self.node.serve(request)),
             Ok(Command::Server(command)) => self.server_command(command),
+            Ok(Command::Info(wanted)) => {
+                self.encode(|encoder| encoder.text(&info::sections(&self.node, wanted)))
+            }
             Ok(Command::Join(name)) => self.join(name.to_owned()),
             Ok(Command::Session(command)) => self.session_command(command),
             Ok(Command::Describe(question)) => {
@@ -326,6 +340,13 @@ impl Connection {
             }
             Err(error) => error_reply(error.to_string()),
         }
+    }
+
+    /// Starts a task, or takes its answer from the sequence that it belongs to.
+    fn execute(&mut self, task: &Task<'_>) -> Answer {
+        let mut execute = |task: &Task<'_>| self.order.execute(&self.node, task);
+        let answer = self.sequences.answer(task.key, &mut execute);
+        answer.unwrap_or_else(|| execute(task))
     }
 
     /// Defers `run` until all earlier requests are answered. That works because a future does
@@ -358,7 +379,6 @@ impl Connection {
     fn server_command(&self, command: Server) -> Answers {
         let node = &self.node;
         match command {
-            Server::Info => self.encode(|encoder| encoder.text(&info::text(node))),
             Server::Nodes => self.encode(|encoder| encoder.text(&info::nodes(node))),
             Server::DbSize => {
                 self.after_earlier(|node| Answer::Now(Outcome::Integer(node.store().len() as i64)))
@@ -381,10 +401,22 @@ impl Connection {
                 self.encode(|encoder| encoder.bulk(text))
             }
             Session::Ignored => self.encode(|encoder| encoder.ok()),
+            Session::Select => {
+                self.refusals.lacks_database = false;
+                self.encode(|encoder| encoder.ok())
+            }
             Session::Nothing => self.encode(|encoder| encoder.map(0)),
-            Session::Null => self.encode(|encoder| encoder.null()),
+            Session::SetName(name) => {
+                self.name = name.to_vec();
+                self.encode(|encoder| encoder.ok())
+            }
+            Session::GetName if self.name.is_empty() => self.encode(|encoder| encoder.null()),
+            Session::GetName => self.encode(|encoder| encoder.bulk(&self.name)),
             Session::Id => self.encode(|encoder| encoder.integer(self.number)),
-            Session::Hello(protocol) => {
+            Session::Hello(protocol, name) => {
+                if let Some(name) = name {
+                    self.name = name.to_vec();
+                }
                 self.protocol = protocol.unwrap_or(self.protocol);
                 self.encode(|encoder| hello(encoder, self.number))
             }
@@ -393,6 +425,14 @@ impl Connection {
                 self.encode(|encoder| encoder.ok())
             }
         }
+    }
+}
+
+/// Whether a request is a client's, or one that another node forwards for a client.
+fn is_from_client(args: Args<'_>) -> bool {
+    match command::parse(args) {
+        Ok(Command::Peer(request)) => matches!(request, Peer::Do(_)),
+        command => !matches!(command, Ok(Command::Meet(_))),
     }
 }
 

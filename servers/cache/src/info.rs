@@ -5,10 +5,31 @@
 
 use std::fmt::Write;
 
+use resp::decode::Args;
+
 use crate::node::Node;
 
-/// The reply to `INFO`, in Redis's format of one `name:value` per line.
-pub fn text(node: &Node) -> String {
+/// The reply to `INFO`, with the sections that `wanted` names, or all if it is empty.
+pub fn sections(node: &Node, wanted: Args<'_>) -> String {
+    let is_named = |name: &str| {
+        wanted
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name.as_bytes()))
+    };
+    let wants_all = wanted.is_empty() || ["all", "default", "everything"].into_iter().any(is_named);
+    let mut is_wanted = false;
+    let text = text(node);
+    let lines = text.split_inclusive('\n').filter(|line| {
+        if let Some(heading) = line.strip_prefix("# ") {
+            is_wanted = wants_all || is_named(heading.trim_end());
+        }
+        is_wanted
+    });
+    lines.collect()
+}
+
+/// All statistics, in Redis's format of one `name:value` per line.
+fn text(node: &Node) -> String {
     let store = node.store();
     let counters = &node.counters;
     let settings = node.settings;

@@ -15,13 +15,14 @@
 //! - The *owners* of a key are the nodes that hold a copy of it. The first owner orders all
 //!   operations on the key.
 //! - A *task* is the part of a client's request that concerns one key.
+//! - A *sequence* is a task with all operations of a `MULTI` on one key.
 //! - A *record* is a key's value or tombstone, with its version and expiry.
 //! - A node's *view* is the set of members that it considers up, and the placement that follows.
 //! - A *transfer* fetches ranges of the ring that a node has gained from their former owners.
 //!
-//! [`store`], [`operation`], [`members`] and [`placement`] are sans-IO: they have no sockets, and
-//! the caller passes the time. [`command`] reads the clock only to turn a time to live into an
-//! expiry. [`demo`] starts nodes, kills some, and shows the effect on clients.
+//! [`store`], [`operation`], [`sequence`], [`members`] and [`placement`] are sans-IO: they have no
+//! sockets, and the caller passes the time. [`command`] reads the clock only to turn a time to live
+//! into an expiry. [`demo`] starts nodes, kills some, and shows the effect on clients.
 
 #![forbid(unsafe_code)]
 
@@ -40,6 +41,7 @@ pub mod operation;
 pub mod placement;
 pub mod ranges;
 pub mod record;
+pub mod sequence;
 pub mod server;
 pub mod store;
 pub mod wire;

@@ -146,32 +146,6 @@ impl Members {
         }
     }
 
-    /// Whether `others` is the list of another cluster, which once had a member at this node's
-    /// address, `own`.
-    ///
-    /// That is the case if `others` has a declared entry at `own`, this list has one at another
-    /// address, and the lists share no member apart from `own`.
-    ///
-    /// A joining node has no declared entry at `own` yet, and a restarted node has none at another
-    /// address, so neither is mistaken for another cluster.
-    pub fn is_other_cluster(&self, others: &Self, own: SocketAddr) -> bool {
-        let mut elsewhere = self.iter().filter(|(_, member)| member.address != own);
-        let is_shared = |(id, member): (u16, &Member)| {
-            others
-                .find(id)
-                .is_some_and(|other| other.address == member.address)
-        };
-
-        // An entry with epoch 0 was only assumed, from the command line.
-        let claims_own_address = others
-            .iter()
-            .any(|(_, member)| member.epoch > 0 && member.address == own);
-        let has_peer = self
-            .iter()
-            .any(|(_, member)| member.epoch > 0 && member.address != own);
-        claims_own_address && has_peer && !elsewhere.any(is_shared)
-    }
-
     /// Encodes the list: a line for the flush version, then one for each node with its id, epoch,
     /// `in` or `out`, address and memory.
     pub fn text(&self) -> String {
@@ -267,25 +241,6 @@ mod tests {
         members.merge(&old);
         assert!(members.find(2).is_some_and(|member| !member.is_in));
         assert!(!members.mark_left(1), "somebody has to stay");
-    }
-
-    #[test]
-    fn only_a_list_that_shares_nothing_but_a_reused_address_is_apart() {
-        let ours = list(&[1, 2]);
-        let own = address(1);
-        assert!(ours.is_other_cluster(&list(&[1, 8, 9]), own));
-        assert!(
-            !ours.is_other_cluster(&list(&[1, 2, 9]), own),
-            "a new member"
-        );
-        assert!(
-            !list(&[1]).is_other_cluster(&list(&[1, 8]), own),
-            "a restart"
-        );
-        let mut joining = list(&[8, 9]);
-        assert!(!ours.is_other_cluster(&joining, own), "--join");
-        joining.assume(1, own, 64);
-        assert!(!ours.is_other_cluster(&joining, own), "--node");
     }
 
     proptest::proptest! {

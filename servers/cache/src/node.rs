@@ -14,6 +14,7 @@
 //! - `transfer` fetches the ranges that this node has gained.
 //! - `missed` invalidates the copies that a write could not reach.
 //! - `lend` spreads the reads of hot keys by leases.
+//! - `start` holds clients while a restarted node waits for its former peers.
 //! - `cluster` refuses the nodes of other clusters, and `twin` detects a duplicate id.
 //!
 //! Everything runs on one thread, and no borrow is held across an await.
@@ -23,12 +24,12 @@ mod lend;
 mod missed;
 mod peers;
 mod perform;
+mod start;
 mod transfer;
 mod twin;
 mod watch;
 
 use core::cell::{Cell, Ref, RefCell};
-use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Instant;
@@ -41,7 +42,7 @@ use tokio::sync::Notify;
 
 use crate::answer::Answer;
 use crate::batch_budget::BatchBudget;
-use crate::command::Task;
+use crate::command::{Task, Work};
 use crate::link::{self, Lost, PendingAnswer};
 use crate::members::Members;
 use crate::now;
@@ -98,11 +99,10 @@ pub(crate) fn count(counter: &Cell<u64>) {
 pub struct Node {
     /// The settings that the node was started with.
     pub settings: Settings,
-    /// The name of its cluster, which may be empty.
-    cluster: String,
-    /// The ids and addresses in the member lists of the nodes that have passed the handshake, the
-    /// latest first. A node that has moved appears here before `members` has its new address.
-    recently_admitted: RefCell<Vec<(u16, SocketAddr)>>,
+    /// The name of its cluster. A node without one has no peers.
+    cluster: Option<String>,
+    /// Whether the commands of clients wait for the node's former peers.
+    is_holding: tokio::sync::watch::Sender<bool>,
     /// Rate-limits the warnings about nodes of other clusters.
     complaints: Complaints,
     /// The hybrid logical clock that gives writes their versions.
@@ -142,9 +142,9 @@ pub struct Node {
 
 impl Node {
     /// Creates a node that knows of these members, itself among them. `cluster` is the name of its
-    /// cluster. Call it on a `LocalSet`, because it spawns the tasks that connect to the other
-    /// members.
-    pub fn new(settings: Settings, cluster: &str, members: Members) -> Rc<Self> {
+    /// cluster, if it may have peers. Call it on a `LocalSet`, because it spawns the tasks that
+    /// connect to the other members.
+    pub fn new(settings: Settings, cluster: Option<&str>, members: Members) -> Rc<Self> {
         // Writes from a node whose clock is more than `accept_ahead` ahead are refused. This node's
         // own clock may be set back by up to `mint_ahead` without harm.
         let limits = hybrid::Limits {
@@ -155,8 +155,8 @@ impl Node {
         let view = View::new(&Members::default(), |_| false, settings.replicas);
         let node = Rc::new(Self {
             settings,
-            cluster: cluster.to_owned(),
-            recently_admitted: RefCell::default(),
+            cluster: cluster.map(str::to_owned),
+            is_holding: tokio::sync::watch::Sender::new(false),
             complaints: Complaints::default(),
             clock: RefCell::new(Clock::new(limits)),
             store: RefCell::new(Store::new(settings.memory)),
@@ -208,7 +208,7 @@ impl Node {
             return Answer::Now(no_owner());
         };
 
-        let is_read = task.operation == Operation::Get;
+        let is_read = task.work == Work::One(Operation::Get);
         if is_read {
             // Count the read, to detect hot keys.
             self.leases.borrow_mut().count(key);
@@ -231,11 +231,32 @@ impl Node {
         }
 
         let pending = self.forward(first_owner, &request);
-        let is_repeatable = task.operation.is_repeatable();
+        let is_repeatable = task.work.is_repeatable();
+        let is_sequence = matches!(task.work, Work::Sequence(_));
         let node = Rc::clone(self);
         Answer::Later(Box::pin(async move {
-            node.await_with_failover(key, &request, is_repeatable, pending, vec![first_owner])
-                .await
+            let tried = vec![first_owner];
+            let outcome = node.await_with_failover(key, &request, is_repeatable, pending, tried);
+            match outcome.await {
+                Outcome::Error(text) if is_sequence && text.starts_with("ERR unknown command") => {
+                    resume(&request, |task| node.execute_singly(task)).await
+                }
+                outcome => outcome,
+            }
+        }))
+    }
+
+    /// Executes the operations of a sequence one after the other. During a rolling upgrade the
+    /// key's owner may run release 8, which knows no sequences.
+    fn execute_singly(self: &Rc<Self>, sequence: &Task<'_>) -> Answer {
+        let requests = sequence.single_requests();
+        let node = Rc::clone(self);
+        Answer::Later(Box::pin(async move {
+            let mut outcomes = Vec::new();
+            for request in requests {
+                outcomes.push(resume(&request, |task| node.execute(task)).await);
+            }
+            Outcome::Array(outcomes)
         }))
     }
 

@@ -150,6 +150,11 @@ impl Operation<'_> {
         *condition == Condition::Always && *expiry != Expiry::Keep
     }
 
+    /// Whether the operation never changes its key.
+    pub fn is_read(&self) -> bool {
+        matches!(self, Self::Get | Self::Exists | Self::Lifetime(_))
+    }
+
     /// Whether the operation is idempotent, including its reply. Such an operation can be retried
     /// at another node if its answer is lost.
     pub fn is_repeatable(&self) -> bool {

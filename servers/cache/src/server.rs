@@ -49,19 +49,15 @@ pub struct Options {
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=4))]
     replicas: u8,
     /// A seed node to join through.
-    #[arg(long, value_name = "HOST:PORT", value_parser = host, conflicts_with = "node")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = host)]
+    #[arg(conflicts_with = "node", requires = "cluster")]
     join: Option<String>,
     /// Another node; once for each.
-    #[arg(long, value_name = "ID=HOST:PORT", value_parser = node)]
+    #[arg(long, value_name = "ID=HOST:PORT", value_parser = node, requires = "cluster")]
     node: Vec<(u16, String)>,
-    /// The name of the cluster. Nodes with different names refuse each other.
-    #[arg(
-        long,
-        value_name = "NAME",
-        default_value = "",
-        hide_default_value = true
-    )]
-    cluster: String,
+    /// The name of the cluster. Give all nodes the same. A node without one stays alone.
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
     /// The most data per second that it fetches while rebalancing.
     #[arg(long, value_name = "SIZE", value_parser = size, default_value = "16MiB")]
     transfer_rate: usize,
@@ -88,7 +84,7 @@ fn node(text: &str) -> Result<(u16, String), String> {
 
 /// Checks that `text` has the form `HOST:PORT`. The host is resolved later.
 fn host(text: &str) -> Result<String, String> {
-    parse::host_and_port(text)?;
+    parse::address(text)?;
     Ok(text.to_owned())
 }
 
@@ -110,7 +106,11 @@ impl Options {
             (1 << 20..=memory_max).contains(&self.memory),
             "--memory is from 1MiB to {MEMORY_MAX}MiB"
         );
-        ensure!(self.cluster.len() <= 256, "--cluster has at most 256 bytes");
+        let is_valid = |name: &String| (1..=256).contains(&name.len());
+        ensure!(
+            self.cluster.iter().all(is_valid),
+            "--cluster has 1 to 256 bytes"
+        );
         ensure!(
             self.node.iter().all(|(id, _)| *id != self.id),
             "--node names the other nodes"
@@ -190,12 +190,14 @@ async fn run(
         warn!("{loopback}");
     }
 
-    let node = Node::new(settings, &options.cluster, members);
+    let node = Node::new(settings, options.cluster.as_deref(), members);
     if let Some(seed) = seed {
         join(&node, seed).await.map_err(|error| match loopback {
             Some(loopback) => anyhow::anyhow!("{error:#}; {loopback}"),
             None => error,
         })?;
+    } else if options.cluster.is_some() && options.node.is_empty() {
+        node.await_former_peers();
     }
 
     spawn_local(Rc::clone(&node).watch());

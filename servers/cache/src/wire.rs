@@ -14,9 +14,19 @@
 use core::str;
 
 use clocks::hybrid::Time;
+use resp::decode::Limits;
 
+use crate::batch_budget::BATCH_BYTES_MAX;
 use crate::operation::Outcome;
 use crate::record::{Bytes, Millis, Record, Version};
+
+/// The limits on a request from another node. A sequence may be as long as a batch with its last
+/// command, and grows on the way, because `MGET k k` becomes `2 GET k 2 GET k`.
+pub const LIMITS: Limits = Limits {
+    args_max: BATCH_BYTES_MAX / 4,
+    request_len_max: 3 * BATCH_BYTES_MAX,
+    ..Limits::TRUSTED
+};
 
 /// Encodes a request to another node.
 pub fn request(args: &[&[u8]]) -> Vec<u8> {

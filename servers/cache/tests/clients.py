@@ -14,7 +14,7 @@ from django.core.cache import cache
 def node(*flags: str) -> Iterator[str]:
     """Runs a node during the block, and gives its address."""
     common = ["--exit-with-stdin", "--memory", "8MiB", "--listen", "127.0.0.1:0"]
-    command = [sys.argv[1], "serve", *common, *flags]
+    command = [sys.argv[1], "serve", "--cluster", "test", *common, *flags]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         yield process.stdout.readline().split()[-1].decode()
 

@@ -62,27 +62,29 @@ async fn fill(cluster: &Cluster, id: u16, value: &str) {
     }
 }
 
-#[test]
-fn a_connection_has_no_name() {
-    run(async |mut cluster| {
-        start(&mut cluster, &[1]).await;
-        let name = cluster.ask(1, &["CLIENT", "GETNAME"]).await.unwrap();
-        assert_eq!(name, "Null");
-    });
+/// Sends inline commands over one connection, and returns the bytes of their replies.
+fn exchange(address: SocketAddr, commands: &str) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
+    write!(stream, "{commands}\r\nQUIT\r\n").unwrap();
+    let replies = std::io::read_to_string(stream).unwrap();
+    replies.strip_suffix("+OK\r\n").unwrap().to_owned()
+}
+
+/// Sends a request to a node of a `Cluster`, as another node does.
+fn ask_as_peer(address: SocketAddr, request: &str) -> String {
+    let replies = exchange(address, &format!("CACHE.MEET demo \"0 0\"\r\n{request}"));
+    replies.strip_prefix(":2\r\n").unwrap().to_owned()
 }
 
 #[test]
 fn requests_about_missed_writes_and_their_replies_keep_their_bytes() {
     run(async |mut cluster| {
         start(&mut cluster, &[1]).await;
-        let requests = b"*1\r\n$10\r\nCACHE.VIEW\r\n\
+        let requests = "*1\r\n$10\r\nCACHE.VIEW\r\n\
             *3\r\n$10\r\nCACHE.DROP\r\n$2\r\n10\r\n$2\r\n20\r\n\
-            *5\r\n$9\r\nCACHE.VIA\r\n$1\r\n2\r\n$10\r\nCACHE.DROP\r\n$2\r\n10\r\n$2\r\n20\r\n\
-            QUIT\r\n";
-        let mut stream = TcpStream::connect(cluster.addresses(None)[0]).unwrap();
-        stream.write_all(requests).unwrap();
-        let replies = std::io::read_to_string(stream).unwrap();
-        assert_eq!(replies, "*1\r\n:1\r\n+OK\r\n$-1\r\n+OK\r\n");
+            *5\r\n$9\r\nCACHE.VIA\r\n$1\r\n2\r\n$10\r\nCACHE.DROP\r\n$2\r\n10\r\n$2\r\n20\r\n";
+        let replies = ask_as_peer(cluster.addresses(None)[0], requests);
+        assert_eq!(replies, "*1\r\n:1\r\n+OK\r\n$-1\r\n");
     });
 }
 
@@ -175,12 +177,13 @@ fn the_tombstone_for_a_missed_write_does_not_hide_that_write() {
         assert_eq!(cluster.ask(3, &["CACHE.LEAVE"]).await.unwrap(), "OK");
         cluster.settle(2).await.unwrap();
         for key in (0..20).map(|key| format!("key:{key}")) {
-            let tombstone = ["CACHE.PUT", &key, "5 1 0 0 0", ""];
-            let write = ["CACHE.PUT", &key, "5 2 0 0 1", "written"];
-            assert_eq!(cluster.ask(1, &tombstone).await.unwrap(), "OK");
-            assert_eq!(cluster.ask(2, &write).await.unwrap(), "OK");
-            let found = cluster.ask(3, &["CACHE.DO", "GET", &key]).await.unwrap();
-            assert_eq!(found, "written");
+            let nodes = cluster.addresses(None);
+            let tombstone = format!(r#"CACHE.PUT {key} "5 1 0 0 0" """#);
+            let write = format!(r#"CACHE.PUT {key} "5 2 0 0 1" written"#);
+            assert_eq!(ask_as_peer(nodes[0], &tombstone), "+OK\r\n");
+            assert_eq!(ask_as_peer(nodes[1], &write), "+OK\r\n");
+            let found = ask_as_peer(nodes[2], &format!("CACHE.DO GET {key}"));
+            assert_eq!(found, "$7\r\nwritten\r\n");
         }
     });
 }
@@ -310,6 +313,18 @@ fn answers_come_in_the_order_of_the_requests() {
     });
 }
 
+#[test]
+fn a_batch_on_one_key_may_be_longer_than_a_request_of_a_client() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1, 2]).await;
+        // One of the two nodes has to forward it.
+        let batch = format!("MULTI\r\nDEL k\r\n{}EXEC", "INCR k\r\n".repeat(6000));
+        for address in cluster.addresses(None) {
+            assert!(exchange(address, &batch).ends_with(":5999\r\n:6000\r\n"));
+        }
+    });
+}
+
 /// Starts a node by hand. It ends when `wait` closes its input.
 fn serve(id: &str, listen: &str, more: &[&str]) -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cache"));
@@ -339,7 +354,8 @@ fn a_node_with_the_number_of_a_running_one_does_not_join() {
         start(&mut cluster, &[1, 2]).await;
         let addresses = cluster.addresses(None);
         let seed = format!("localhost:{}", addresses[0].port());
-        let said = serve("2", "localhost:0", &["--join", &seed]).expect_failure();
+        let said =
+            serve("2", "localhost:0", &["--cluster", "demo", "--join", &seed]).expect_failure();
         let expected = format!(
             "node 2 runs at {} already: give the one at 127.0.0.1:",
             addresses[1]
@@ -350,11 +366,27 @@ fn a_node_with_the_number_of_a_running_one_does_not_join() {
 }
 
 #[test]
+fn a_node_for_which_the_member_list_has_no_room_does_not_join() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1]).await;
+        let seed = cluster.addresses(None)[0];
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let former = silent.local_addr().unwrap();
+        let left = String::from_iter((2..=64).map(|id| format!("{id} 1 out {former} 4\\n")));
+        ask_as_peer(seed, &format!("CACHE.BEAT 2 1 \"0 0\\n{left}\""));
+        let flags = ["--cluster", "demo", "--join", &seed.to_string()];
+        let said = serve("65", "127.0.0.1:0", &flags).expect_failure();
+        assert!(said.contains("at most 64 ids"), "{said}");
+    });
+}
+
+#[test]
 fn of_two_nodes_with_one_number_one_ends_and_names_both_addresses() {
     run(async |mut cluster| {
         start(&mut cluster, &[1]).await;
         let known = format!("1=localhost:{}", cluster.addresses(None)[0].port());
-        let mut twins = [(); 2].map(|()| serve("2", "127.0.0.1:0", &["--node", &known]));
+        let mut twins =
+            [(); 2].map(|()| serve("2", "127.0.0.1:0", &["--cluster", "demo", "--node", &known]));
         let [one, other] = twins.each_ref().map(address_of);
         if one > other {
             twins.reverse();

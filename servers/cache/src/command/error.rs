@@ -6,6 +6,7 @@
 use core::error::Error;
 use core::fmt;
 
+use super::server::NAME_LEN_MAX;
 use super::table::KEY_LEN_MAX;
 use crate::operation::NOT_AN_INTEGER;
 
@@ -35,12 +36,16 @@ pub enum CommandError {
     ExpireOptions(&'static str),
     /// `SELECT` of a database other than 0.
     Database,
+    /// A command on keys after a refused `SELECT`.
+    NoDatabase,
     /// `HELLO` with a version other than 2 and 3.
     Protocol,
     /// `AUTH` where there is no password.
     NoPassword,
     /// A key of more than [`KEY_LEN_MAX`] bytes.
     KeyLength,
+    /// A name for the connection that is too long.
+    NameLength,
     /// An address or a node id was expected.
     Node,
 }
@@ -92,6 +97,9 @@ impl fmt::Display for CommandError {
             Self::NotAnInteger => NOT_AN_INTEGER,
             Self::DecrementOverflow => "ERR decrement would overflow",
             Self::Database => "ERR DB index is out of range",
+            Self::NoDatabase => {
+                "ERR DB index is out of range: this connection's SELECT was refused; send SELECT 0"
+            }
             Self::Protocol => "NOPROTO unsupported protocol version",
             Self::NoPassword => "ERR AUTH called without any password configured",
             Self::KeyLength => {
@@ -99,6 +107,9 @@ impl fmt::Display for CommandError {
                     formatter,
                     "ERR the key is too long (there may be at most {KEY_LEN_MAX} bytes)"
                 );
+            }
+            Self::NameLength => {
+                return write!(formatter, "ERR a name has at most {NAME_LEN_MAX} bytes");
             }
             Self::Node => "ERR expected HOST:PORT, or the number of a node",
         };

@@ -7,7 +7,7 @@
 use resp::decode::Args;
 
 use super::table::KEY_LEN_MAX;
-use super::{Command, CommandError, ForwardArgs, Gather, Parsed, Task, argument};
+use super::{Command, CommandError, ForwardArgs, Gather, Parsed, Task, Work, argument};
 use crate::now;
 use crate::operation::{Condition, ExpireCondition, Expiry, Operation, Unit, number};
 use crate::record::Millis;
@@ -25,7 +25,7 @@ fn checked_key(key: &[u8]) -> Result<&[u8], CommandError> {
 /// A command whose only key is its first argument.
 fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
     Ok(Command::One(Task {
-        operation,
+        work: Work::One(operation),
         key: checked_key(argument(args, 1))?,
         forward_args: ForwardArgs::All(args),
     }))
@@ -41,7 +41,7 @@ fn multi_key<'a>(
 ) -> Parsed<'a> {
     let tasks = args.iter().skip(1).map(|key| {
         Ok(Task {
-            operation,
+            work: Work::One(operation),
             key: checked_key(key)?,
             forward_args: ForwardArgs::One([name, key]),
         })
@@ -105,11 +105,11 @@ pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
     while let Some(key) = rest.next() {
         let value = rest.next().ok_or(CommandError::Arity("mset"))?;
         tasks.push(Task {
-            operation: Operation::Set {
+            work: Work::One(Operation::Set {
                 value,
                 expiry: Expiry::Never,
                 condition: Condition::Always,
-            },
+            }),
             key: checked_key(key)?,
             forward_args: ForwardArgs::Pair([b"SET", key, value]),
         });

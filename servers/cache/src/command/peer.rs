@@ -7,7 +7,9 @@
 
 use resp::decode::Args;
 
-use super::{Command, CommandError, Parsed, Task, argument, parse, parse_argument};
+use super::{
+    Command, CommandError, ForwardArgs, Parsed, Task, Work, argument, parse, parse_argument,
+};
 use crate::members::Members;
 use crate::ranges::Ranges;
 use crate::record::{Record, Version};
@@ -18,6 +20,7 @@ use crate::wire;
 #[derive(Debug)]
 pub enum Peer<'a> {
     /// `CACHE.DO command…`: execute a client's command on one key, which the sender forwards.
+    /// In a sequence each command follows its number of words, as in `CACHE.DO 2 GET k 2 DEL k`.
     Do(Task<'a>),
     /// `CACHE.READ key`: return this node's record of a key.
     Read(&'a [u8]),
@@ -81,12 +84,48 @@ pub enum Peer<'a> {
     },
 }
 
-/// Parses `CACHE.DO`, whose arguments are a single-key command.
+/// Parses `CACHE.DO`, whose arguments are a single-key command or a sequence.
 pub(super) fn forwarded(args: Args<'_>) -> Parsed<'_> {
-    match parse(args.skip(1))? {
-        Command::One(task) => Ok(Command::Peer(Peer::Do(task))),
+    let args = args.skip(1);
+    if parse_argument::<usize>(args, 0).is_none() {
+        return Ok(Command::Peer(Peer::Do(single_task(args)?)));
+    }
+
+    let tasks = tasks_of_sequence(args)?;
+    let key = tasks.first().ok_or(CommandError::Syntax)?.key;
+    let operations = tasks.into_iter().map(|task| match task.work {
+        Work::One(operation) if task.key == key => Ok(operation),
+        Work::One(_) | Work::Sequence(_) => Err(CommandError::Syntax),
+    });
+    Ok(Command::Peer(Peer::Do(Task {
+        work: Work::Sequence(operations.collect::<Result<_, _>>()?),
+        key,
+        forward_args: ForwardArgs::Sequence(args),
+    })))
+}
+
+/// Parses a single-key command.
+fn single_task(args: Args<'_>) -> Result<Task<'_>, CommandError> {
+    // Nested requests would recurse without a limit.
+    if argument(args, 0).eq_ignore_ascii_case(super::DO) {
+        return Err(CommandError::Syntax);
+    }
+    match parse(args)? {
+        Command::One(task) => Ok(task),
         _ => Err(CommandError::Syntax),
     }
+}
+
+/// Parses single-key commands that each follow the number of their words.
+pub(super) fn tasks_of_sequence(mut args: Args<'_>) -> Result<Vec<Task<'_>>, CommandError> {
+    let mut tasks = Vec::new();
+    while !args.is_empty() {
+        let count = parse_argument(args, 0).filter(|count| *count < args.len());
+        let count = count.ok_or(CommandError::Syntax)?;
+        tasks.push(single_task(args.skip(1).first(count))?);
+        args = args.skip(1 + count);
+    }
+    Ok(tasks)
 }
 
 pub(super) fn put(args: Args<'_>) -> Parsed<'_> {
@@ -148,9 +187,9 @@ pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
 }
 
 /// Parses `CACHE.MEET cluster members`, the handshake that begins each connection between nodes.
+/// Only release 8 reads the members.
 pub(super) fn meet(args: Args<'_>) -> Parsed<'_> {
-    let members = Members::parse(argument(args, 2)).ok_or(CommandError::Syntax)?;
-    Ok(Command::Meet(argument(args, 1), members))
+    Ok(Command::Meet(argument(args, 1)))
 }
 
 pub(super) fn read(args: Args<'_>) -> Parsed<'_> {

@@ -11,12 +11,15 @@ use super::{
     Batch, Command, CommandError, Describe, Parsed, Server, Session, argument, parse_argument,
 };
 
+/// The most bytes in the name of a connection.
+pub(super) const NAME_LEN_MAX: usize = 4096;
+
 /// The argument at `index` in upper case. It is empty if there is no such argument.
 fn keyword(args: Args<'_>, index: usize) -> Vec<u8> {
     argument(args, index).to_ascii_uppercase()
 }
 
-/// `HELLO [version [SETNAME name]]`. The name is ignored, and `AUTH` is refused.
+/// `HELLO [version [SETNAME name]]`. `AUTH` is refused.
 pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
     let protocol = match args.at(1) {
         None => None,
@@ -24,27 +27,48 @@ pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
         Some(b"3") => Some(Protocol::Resp3),
         Some(_) => return Err(CommandError::Protocol),
     };
-    match args.at(2).map(|_| keyword(args, 2)).as_deref() {
-        None | Some(b"SETNAME") => Ok(Command::Session(Session::Hello(protocol))),
-        Some(b"AUTH") => Err(CommandError::NoPassword),
-        Some(_) => Err(CommandError::Syntax),
+
+    let mut name = None;
+    let mut options = args.skip(2);
+    while !options.is_empty() {
+        match (keyword(options, 0).as_slice(), options.at(1)) {
+            (b"SETNAME", Some(text)) => name = Some(checked_name(text)?),
+            (b"AUTH", _) => return Err(CommandError::NoPassword),
+            _ => return Err(CommandError::Syntax),
+        }
+        options = options.skip(2);
+    }
+    Ok(Command::Session(Session::Hello(protocol, name)))
+}
+
+fn checked_name(name: &[u8]) -> Result<&[u8], CommandError> {
+    match name.len() {
+        0..=NAME_LEN_MAX => Ok(name),
+        _ => Err(CommandError::NameLength),
     }
 }
 
 /// `SELECT`. Database 0 is the only one.
 pub(super) fn select(args: Args<'_>) -> Parsed<'_> {
     match args.at(1) {
-        Some(b"0") => Ok(Command::Session(Session::Ignored)),
+        Some(b"0") => Ok(Command::Session(Session::Select)),
         _ => Err(CommandError::Database),
     }
 }
 
-/// `CLIENT`. Names and options are accepted, but not stored.
+/// `CLIENT`. No command shows what `SETINFO` sets, so that is not stored.
 pub(super) fn client(args: Args<'_>) -> Parsed<'_> {
-    let session = match keyword(args, 1).as_slice() {
-        b"SETNAME" | b"SETINFO" | b"NO-EVICT" | b"NO-TOUCH" => Session::Ignored,
-        b"GETNAME" => Session::Null,
-        b"ID" => Session::Id,
+    let (subcommand, value) = (keyword(args, 1), keyword(args, 2));
+    let session = match (subcommand.as_slice(), value.as_slice(), args.len()) {
+        (b"SETNAME", _, 3) => Session::SetName(checked_name(argument(args, 2))?),
+        (b"GETNAME", _, 2) => Session::GetName,
+        (b"ID", _, 2) => Session::Id,
+        (b"SETINFO", _, 4) => Session::Ignored,
+        // No client is ever evicted, and every read counts as a use of its key.
+        (b"NO-EVICT", b"ON" | b"OFF", 3) | (b"NO-TOUCH", b"OFF", 3) => Session::Ignored,
+        (b"SETNAME" | b"GETNAME" | b"ID" | b"SETINFO" | b"NO-EVICT", ..) => {
+            return Err(CommandError::Syntax);
+        }
         _ => return Err(CommandError::subcommand(argument(args, 1))),
     };
     Ok(Command::Session(session))
@@ -79,6 +103,9 @@ pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
 
 /// `CACHE.LEAVE [id]`. Without an id, this node leaves.
 pub(super) fn leave(args: Args<'_>) -> Parsed<'_> {
+    if args.len() > 2 {
+        return Err(CommandError::Arity("cache.leave"));
+    }
     let id = args
         .at(1)
         .map(|_| parse_argument(args, 1).ok_or(CommandError::Node));
@@ -98,6 +125,9 @@ pub(super) fn discard(_: Args<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn ping(args: Args<'_>) -> Parsed<'_> {
+    if args.len() > 2 {
+        return Err(CommandError::Arity("ping"));
+    }
     let text = args.at(1);
     Ok(Command::Session(Session::Ping(text)))
 }
@@ -115,16 +145,20 @@ pub(super) fn quit(_: Args<'_>) -> Parsed<'_> {
     Ok(Command::Session(Session::Quit))
 }
 
-pub(super) fn info(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::Info))
+pub(super) fn info(args: Args<'_>) -> Parsed<'_> {
+    Ok(Command::Info(args.skip(1)))
 }
 
 pub(super) fn database_size(_: Args<'_>) -> Parsed<'_> {
     Ok(Command::Server(Server::DbSize))
 }
 
-pub(super) fn clear(_: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Server(Server::FlushAll))
+/// `FLUSHALL [ASYNC | SYNC]`, or `FLUSHDB`. With either word, the keys are gone at the reply.
+pub(super) fn clear(args: Args<'_>) -> Parsed<'_> {
+    match (args.len(), keyword(args, 1).as_slice()) {
+        (1, _) | (2, b"ASYNC" | b"SYNC") => Ok(Command::Server(Server::FlushAll)),
+        _ => Err(CommandError::Syntax),
+    }
 }
 
 pub(super) fn nodes(_: Args<'_>) -> Parsed<'_> {

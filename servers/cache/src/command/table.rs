@@ -138,7 +138,7 @@ commands! {
     "incrby" 3 Write FIRST "Adds to the number a key holds.", keys::increment_by;
     "decrby" 3 Write FIRST "Subtracts from the number a key holds.", keys::decrement_by;
     "multi" 1 Fast NONE "Begins to queue commands.", server::multi;
-    "exec" 1 Fast NONE "Runs the queued commands, not atomically.", server::exec;
+    "exec" 1 Fast NONE "Runs the queued commands, atomically for each key.", server::exec;
     "discard" 1 Fast NONE "Drops the queued commands.", server::discard;
     "ping" -1 Fast NONE "Answers PONG, or the argument.", server::ping;
     "echo" 2 Fast NONE "Answers the argument.", server::echo;

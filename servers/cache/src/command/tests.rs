@@ -17,7 +17,9 @@ fn with_parsed<T>(words: &[&str], inspect: impl FnOnce(Parsed<'_>) -> T) -> T {
 #[track_caller]
 fn assert_operation(words: &[&str], expected: Operation<'_>) {
     with_parsed(words, |command| match command {
-        Ok(Command::One(task)) => assert_eq!((task.operation, task.key), (expected, &b"k"[..])),
+        Ok(Command::One(task)) => {
+            assert_eq!((task.work, task.key), (Work::One(expected), &b"k"[..]))
+        }
         other => panic!("{words:?}: {other:?}"),
     });
 }
@@ -56,7 +58,7 @@ fn expiry_is_a_time_from_now_on() {
         let before = crate::now();
         with_parsed(words, |command| {
             let Ok(Command::One(Task {
-                operation: Operation::Set { value, expiry, .. },
+                work: Work::One(Operation::Set { value, expiry, .. }),
                 ..
             })) = command
             else {
@@ -112,6 +114,53 @@ fn wrong_requests_are_refused_in_the_words_of_redis() {
 }
 
 #[test]
+fn words_that_would_have_no_effect_are_refused() {
+    for (line, error) in [
+        ("FLUSHALL users", "syntax error"),
+        ("FLUSHDB ASYNC 1", "syntax error"),
+        ("CACHE.LEAVE 1 2", "wrong number"),
+        ("PING a b", "wrong number"),
+        (
+            "HELLO 3 SETNAME a AUTH default secret",
+            "without any password",
+        ),
+        ("HELLO 3 SETNAME", "syntax error"),
+        ("CLIENT SETNAME", "syntax error"),
+        ("CLIENT NO-TOUCH ON", "unknown subcommand"),
+    ] {
+        with_parsed(&Vec::from_iter(line.split(' ')), |command| {
+            let text = command.expect_err(line).to_string();
+            assert!(text.contains(error), "{line}: {text}");
+        });
+    }
+}
+
+#[test]
+fn a_sequence_keeps_its_bytes_and_has_one_key() {
+    let mut request = SequenceRequest::default();
+    request.push(&Task::get(b"k"));
+    with_parsed(&["DEL", "k"], |command| match command {
+        Ok(Command::One(task)) => request.push(&task),
+        other => panic!("{other:?}"),
+    });
+    let fixture = b"*7\r\n$8\r\nCACHE.DO\r\n$1\r\n2\r\n$3\r\nGET\r\n$1\r\nk\r\n\
+        $1\r\n2\r\n$3\r\nDEL\r\n$1\r\nk\r\n";
+    assert_eq!(request.encode(), fixture);
+    let expected = Work::Sequence(vec![Operation::Get, Operation::Delete]);
+    assert_eq!(with_task(fixture, |task| task.work == expected), Some(true));
+
+    for words in [
+        "2 GET a 2 GET b",
+        "3 GET a",
+        "2 GET a x",
+        "3 CACHE.DO GET a",
+    ] {
+        let line = format!("CACHE.DO {words}");
+        assert_refused(&Vec::from_iter(line.split(' ')), "ERR syntax error");
+    }
+}
+
+#[test]
 fn forwarded_task_parses_to_the_same_operation() {
     for words in [
         &["SET", "k", "v", "KEEPTTL"][..],
@@ -122,7 +171,7 @@ fn forwarded_task_parses_to_the_same_operation() {
         with_parsed(words, |command| {
             let task = match command {
                 Ok(Command::One(task)) => task,
-                Ok(Command::Many(_, tasks)) => tasks[0],
+                Ok(Command::Many(_, tasks)) => tasks[0].clone(),
                 Ok(Command::GetMany(keys)) => Task::get(keys[0]),
                 other => panic!("{other:?}"),
             };
@@ -132,10 +181,7 @@ fn forwarded_task_parses_to_the_same_operation() {
             let Ok(Command::Peer(Peer::Do(forwarded))) = parse(request.args) else {
                 panic!("{request:?}");
             };
-            assert_eq!(
-                (forwarded.operation, forwarded.key),
-                (task.operation, task.key)
-            );
+            assert_eq!((forwarded.work, forwarded.key), (task.work, task.key));
         });
     }
 }
@@ -171,7 +217,7 @@ proptest! {
     #[test]
     fn any_words_are_understood_or_refused(
         name in "(SET|MSET|EXPIRE|CLIENT|COMMAND|HELLO|CACHE\\.(DO|PUT|LEND|BEAT|PULL|JOIN|LEAVE))",
-        words in proptest::collection::vec("(NX|EX|PX|GET|SET|k|-?[0-9]{1,20}|[ -~]{0,8})", 0..6),
+        words in proptest::collection::vec("(NX|EX|PX|GET|SET|k|[0-3]|-?[0-9]{1,20}|[ -~]{0,8})", 0..6),
     ) {
         let mut all = vec![name.as_str()];
         all.extend(words.iter().map(String::as_str));

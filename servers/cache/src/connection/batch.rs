@@ -2,11 +2,12 @@
 //!
 //! Such a request is answered with the header of its array. Its *parts* then run like pipelined
 //! requests, ahead of further input, and their replies complete the array. So the reply is never in
-//! memory as a whole, and other clients' commands may run between two parts.
+//! memory as a whole. Other clients' commands may run between two parts, but not between those on
+//! one key; see `sequences`.
 
 use resp::decode::{Args, Decoder, Limits};
 
-use super::{Connection, error_reply};
+use super::{Connection, Sequences, error_reply};
 use crate::answer::{Answer, Answers};
 use crate::batch_budget::{BATCH_BYTES_MAX, Share, TOTAL_BYTES_MAX};
 use crate::command::{Batch, Command, Parsed, Session, Task};
@@ -95,6 +96,10 @@ impl Connection {
 
     pub(super) fn batch_command(&mut self, command: Batch) -> Answers {
         match (command, self.queued.take()) {
+            (Batch::Begin, None) if self.refusals.lacks_watch => {
+                self.queued = Some(Queued::Aborted);
+                self.encode(|encoder| encoder.ok())
+            }
             (Batch::Begin, None) => {
                 let share = Share::new(&self.node.batch_budget);
                 self.queued = Some(Queued::Open(Vec::new(), share));
@@ -109,7 +114,9 @@ impl Connection {
             }
             (Batch::Run, Some(Queued::Open(parts, share))) => {
                 self.parts_share = Some(share);
-                self.begin_array(parts)
+                let header = self.begin_array(parts);
+                self.plan_sequences();
+                header
             }
             (Batch::Run, None) => error_reply("ERR EXEC without MULTI"),
             (Batch::Discard, Some(_)) => self.encode(|encoder| encoder.ok()),
@@ -124,6 +131,15 @@ impl Connection {
         header
     }
 
+    /// Finds the sequences among the commands that are still to start.
+    fn plan_sequences(&mut self) {
+        let commands = self.parts.iter().rev().filter_map(|part| match part {
+            Part::Request(bytes) => Some(bytes.as_slice()),
+            Part::Key(_) => None,
+        });
+        self.sequences = Sequences::plan(commands);
+    }
+
     /// Starts parts while there is room. Returns whether all have been started.
     pub(super) fn start_parts(&mut self) -> bool {
         while self.has_room()
@@ -132,7 +148,7 @@ impl Connection {
         {
             match part {
                 Part::Key(key) => {
-                    let answer = self.order.execute(&self.node, &Task::get(&key));
+                    let answer = self.execute(&Task::get(&key));
                     self.push_answers(Answers::One(value_or_miss(answer)));
                 }
                 Part::Request(bytes) => {
@@ -144,11 +160,15 @@ impl Connection {
                         Ok(Some(request)) => self.start_request(request.args),
                         _ => self.push_answers(error_reply("ERR the queued command is too long")),
                     }
+                    if self.is_behind_barrier() {
+                        self.plan_sequences();
+                    }
                 }
             }
             if self.parts.is_empty() {
                 self.parts.shrink_to(PARTS_WAITING_MAX);
                 self.parts_share = None;
+                self.sequences = Sequences::default();
             }
         }
         self.parts.is_empty()

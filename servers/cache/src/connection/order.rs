@@ -52,8 +52,7 @@ impl Order {
             outcome.await
         });
         Answer::Later(Box::pin(async move {
-            let failed = |_| Outcome::Error("UNCERTAIN the command was aborted".into());
-            running.await.unwrap_or_else(failed)
+            running.await.unwrap_or_else(|_| aborted())
         }))
     }
 
@@ -63,4 +62,9 @@ impl Order {
             .retain(|_, finished| finished.try_recv() == Err(TryRecvError::Empty));
         self.0.shrink_to(super::WAITING_MAX);
     }
+}
+
+/// The outcome of a task that has ended without one.
+pub(super) fn aborted() -> Outcome {
+    Outcome::Error("UNCERTAIN the command was aborted".into())
 }

@@ -64,6 +64,7 @@ impl Cluster {
         let mut command = Command::new(&self.program);
         command
             .args(["serve", "--exit-with-stdin", "--listen", "127.0.0.1:0"])
+            .args(["--cluster", "demo"])
             .args(["--id", &id.to_string(), "--memory", &self.memory]);
         if let Some((_, seed)) = self.nodes.values().next() {
             command.args(["--join", &seed.to_string()]);

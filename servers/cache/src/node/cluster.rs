@@ -1,10 +1,12 @@
 //! Distinguishes the nodes of this cluster from those of another.
 //!
 //! A cache persists nothing, so it has no cluster id that survives a restart. Instead, each
-//! connection between nodes begins with `CACHE.MEET`, which carries the sender's `--cluster` name
-//! and its member list. It is refused if the names differ, or if there are no names and the list
-//! shows that the sender expects another node at this address, see [`Members::is_other_cluster`].
-//! Earlier releases do not know the command, and count as nodes without a name.
+//! connection between nodes begins with `CACHE.MEET`, which carries the sender's `--cluster` name.
+//! It is refused unless the receiver has the same name. A node without a name refuses all, so no
+//! cluster adopts it, even at the address of a former member.
+//!
+//! The reply has the receiver's `--replicas`, which must be the sender's too. Otherwise one node
+//! would keep copies that the other does not update. Release 8 replies `OK`.
 //!
 //! The receiving connection calls `Node::admit`. The connecting `Link` uses the `Handshake` below.
 
@@ -16,15 +18,15 @@ use std::time::Instant;
 
 use super::Node;
 use crate::link::Handshake;
-use crate::members::{MEMBERS_MAX, Members};
+use crate::members::Members;
 use crate::operation::Outcome;
 use crate::wire;
 
 /// The error code in the reply to a node of another cluster.
 const REFUSED: &str = "WRONGCLUSTER ";
 
-/// The node that was asked belongs to another cluster, or another node has this node's id. The text
-/// gives the cause and the remedy.
+/// The node that was asked belongs to another cluster or a full one, or another node has this
+/// node's id. The text gives the cause and the remedy.
 #[derive(Debug)]
 pub struct Conflict(pub(super) String);
 
@@ -37,60 +39,47 @@ impl fmt::Display for Conflict {
 impl Error for Conflict {}
 
 impl Node {
-    /// Checks that the node at `from`, which has sent this cluster name and member list, belongs to
-    /// this cluster.
+    /// Checks that the node at `from`, which has sent this cluster name, belongs to this cluster.
+    /// Returns the reply.
     ///
     /// # Errors
     /// The error reply for a node of another cluster. The refusal is also logged.
-    pub fn admit(&self, from: SocketAddr, name: &[u8], members: &Members) -> Result<(), String> {
-        let mut recently_admitted = self.recently_admitted.borrow_mut();
-        let own = self.address();
-        // The nodes in the sender's list, apart from the one at this node's address.
-        let others = members.iter().map(|(id, member)| (id, member.address));
-        let others: Vec<_> = others
-            .filter(|(_, address)| Some(*address) != own)
-            .collect();
-        let is_other_cluster = |own| self.members().is_other_cluster(members, own);
-
-        // Without names, the member lists decide. A list that shares a node with one that was
-        // admitted before is accepted too, because `self.members` may not have that node's new
-        // address yet.
-        let why = if name != self.cluster.as_bytes() {
-            "its --cluster differs; correct that, or the address"
-        } else if name.is_empty()
-            && own.is_some_and(is_other_cluster)
-            && !others.iter().any(|node| recently_admitted.contains(node))
-        {
-            "it has taken over the address of a member; remove that member with CACHE.LEAVE, or, if \
-             both are one cluster, send it CACHE.JOIN with this node's address"
-        } else {
-            // Move these nodes to the front, so that truncating drops those not seen for longest.
-            recently_admitted.retain(|node| !others.contains(node));
-            recently_admitted.splice(..0, others);
-            recently_admitted.truncate(4 * MEMBERS_MAX);
-            return Ok(());
+    pub fn admit(&self, from: SocketAddr, name: &[u8]) -> Result<Outcome, String> {
+        let why = match &self.cluster {
+            Some(own) if own.as_bytes() == name => {
+                return Ok(Outcome::Integer(self.settings.replicas as i64));
+            }
+            Some(_) => "its --cluster differs; correct that, or the address",
+            None => "it has no --cluster, and so no peers; restart all nodes with one name",
         };
 
+        self.warn_of_stranger(from);
+        Err(format!("{REFUSED}{why}"))
+    }
+
+    /// Logs that the node at `from` was refused.
+    pub fn warn_of_stranger(&self, from: SocketAddr) {
         let text = "it is a node of another cluster, which has this node's address in its list";
         self.complaints.warn(Instant::now(), from.ip(), text);
-        Err(format!("{REFUSED}{why}"))
     }
 }
 
 impl Handshake for Rc<Node> {
     fn request(&self) -> Vec<u8> {
-        let members = self.members().text();
-        wire::request(&[b"CACHE.MEET", self.cluster.as_bytes(), members.as_bytes()])
+        let name = self.cluster.as_deref().unwrap_or_default();
+        // Release 8 requires a member list, but decides by the name alone if it has one.
+        let members = Members::default().text();
+        wire::request(&[b"CACHE.MEET", name.as_bytes(), members.as_bytes()])
     }
 
     fn check(&self, address: SocketAddr, reply: &Outcome) -> Result<(), String> {
         let why = match reply {
-            Outcome::Error(text) => match text.strip_prefix(REFUSED) {
-                Some(why) => why,
-                // Any other error comes from an earlier release, which does not know `CACHE.MEET`.
-                None if self.cluster.is_empty() => return Ok(()),
-                None => "it knows no --cluster; upgrade it, or correct the address",
-            },
+            Outcome::Error(text) => text.strip_prefix(REFUSED).unwrap_or(
+                "it knows no --cluster; upgrade with a full stop, or correct the address",
+            ),
+            Outcome::Integer(replicas) if *replicas != self.settings.replicas as i64 => {
+                "its --replicas differs; give all nodes the same"
+            }
             _ => return Ok(()),
         };
 

@@ -12,18 +12,17 @@
 use std::rc::Rc;
 
 use hashring::Key;
-use resp::decode::{Decoder, Limits};
 
 use super::missed::tombstone_below;
 use super::{Node, clock_is_wrong, count};
 use crate::answer::Answer;
-use crate::command::{Command, Peer, Task, parse};
+use crate::command::{Task, Work, with_task};
 use crate::link;
 use crate::now;
 use crate::operation::{Change, Operation, Outcome};
 use crate::record::{Millis, Record};
 use crate::store::Store;
-use crate::wire;
+use crate::{sequence, wire};
 
 /// One in this many hits is reported to the key's other owners.
 const TOUCH_EVERY: u64 = 16;
@@ -33,7 +32,7 @@ impl Node {
     pub(super) fn perform(self: &Rc<Self>, task: &Task<'_>, key: Key) -> Answer {
         let sources = self.sources(task.key, key);
         // A blind write does not depend on the current value, so a stale copy does not matter.
-        if sources.is_empty() || task.operation.is_blind() {
+        if sources.is_empty() || task.work.is_blind() {
             return self.perform_here(task, key);
         }
 
@@ -124,16 +123,25 @@ impl Node {
             let mut store = self.store.borrow_mut();
             let held = store.get(task.key, now);
             let held = held.and_then(|record| Some((record.value.as_ref()?, record.expires_at)));
-            task.operation.apply(held, now)
+            match &task.work {
+                Work::One(operation) => operation.apply(held, now),
+                Work::Sequence(operations) => sequence::apply(operations, held, now),
+            }
         };
 
-        let Some(change) = change else {
-            if task.operation == Operation::Get {
-                match outcome {
-                    Outcome::Null => count(&self.counters.misses),
-                    _ => self.count_hit(task.key, key),
-                }
+        let outcomes = match task.work {
+            Work::One(_) => core::slice::from_ref(&outcome),
+            Work::Sequence(_) => outcome.items(),
+        };
+        for (operation, outcome) in task.work.operations().iter().zip(outcomes) {
+            match (operation, outcome) {
+                (Operation::Get, Outcome::Null) => count(&self.counters.misses),
+                (Operation::Get, _) => self.count_hit(task.key, key),
+                _ => {}
             }
+        }
+
+        let Some(change) = change else {
             return Answer::Now(outcome);
         };
 
@@ -236,11 +244,8 @@ impl Node {
 /// Resumes a task that had to wait: parses the `request` that [`Task::request`] has encoded, and
 /// returns the outcome of `run`. It is null for any other request.
 pub(crate) async fn resume(request: &[u8], run: impl FnOnce(&Task<'_>) -> Answer) -> Outcome {
-    let answer = match Decoder::new(Limits::TRUSTED).decode(request) {
-        Ok(Some(request)) if let Ok(Command::Peer(Peer::Do(task))) = parse(request.args) => {
-            run(&task)
-        }
-        _ => return Outcome::Null,
-    };
-    answer.wait().await
+    match with_task(request, run) {
+        Some(answer) => answer.wait().await,
+        None => Outcome::Null,
+    }
 }

@@ -15,7 +15,7 @@ use core::time::Duration;
 use std::rc::Rc;
 use std::time::Instant;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use hashring::Key;
 use server_kit::parse::choose_address;
 use tokio::net::lookup_host;
@@ -25,7 +25,7 @@ use tracing::info;
 
 use super::{Conflict, Node, transfer};
 use crate::link::{self, Link};
-use crate::members::{MEMORY_MAX, Members};
+use crate::members::{MEMBERS_MAX, MEMORY_MAX, Members};
 use crate::operation::Outcome;
 use crate::placement::View;
 use crate::{now, wire};
@@ -115,8 +115,13 @@ impl Node {
     /// Joins the cluster of the node at `address`, by exchanging member lists with it.
     ///
     /// # Errors
-    /// That node does not answer, is not in this cluster, or knows a twin of this one.
+    /// This node has no cluster name. Or that node does not answer, is not in this cluster, has
+    /// no room in its member list, or knows a twin of this one.
     pub async fn join(self: &Rc<Self>, address: SocketAddr) -> anyhow::Result<()> {
+        ensure!(
+            self.cluster.is_some(),
+            "a node without --cluster has no peers; restart it with the cluster's name"
+        );
         if let Some(twin) = self.find_twin(address).await {
             return Err(twin.error());
         }
@@ -125,6 +130,12 @@ impl Node {
 
         let (_, members) = parse_heartbeat_reply(&outcome)
             .with_context(|| format!("{address} is not a cache node"))?;
+        if members.find(self.settings.id).is_none() {
+            return Err(Conflict(format!(
+                "a cluster has at most {MEMBERS_MAX} ids; take that of a node that has left"
+            ))
+            .into());
+        }
         self.merge_members(&members);
         Ok(())
     }
@@ -286,6 +297,8 @@ impl Node {
                 "node {} may have missed something of node {from}",
                 self.settings.id
             );
+            // Only a node that has tried to reach this one before says so.
+            self.release_clients();
             self.catch_up();
         }
 

@@ -3,9 +3,10 @@
 //! Node 1 is tested, and its first range transfer never ends. Node 2 is a mock that answers from a
 //! cluster of its own, and grants no leases.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
-use cache::command::{self, Command, Peer};
+use cache::command::{self, Command, Peer, Work};
 use cache::connection::{self, Budget};
 use cache::members::Members;
 use cache::node::{Node, Settings};
@@ -31,6 +32,8 @@ struct Pair {
     remote: String,
     /// Node 2 answers no `CACHE.READ` while this is locked.
     reads: Rc<Mutex<()>>,
+    /// Node 2 knows no sequences while this is set.
+    is_release_8: Rc<Cell<bool>>,
 }
 
 impl Pair {
@@ -46,10 +49,10 @@ impl Pair {
         };
         let mut members = Members::default();
         members.declare(2, mock_port.address().unwrap(), 4, true);
-        let mock = Node::new(settings(2), "", members.clone());
+        let mock = Node::new(settings(2), Some("test"), members.clone());
         members.declare(1, address, 4, true);
         let view = View::new(&members, |_| true, 1);
-        let node = Node::new(settings(1), "", members);
+        let node = Node::new(settings(1), Some("test"), members);
 
         let key_of = |id| {
             let mut names = (0..1000).map(|number| format!("k{number}"));
@@ -61,13 +64,17 @@ impl Pair {
             moving: key_of(1).unwrap(),
             remote: key_of(2).unwrap(),
             reads: Rc::default(),
+            is_release_8: Rc::default(),
         };
-        let reads = Rc::clone(&pair.reads);
-        spawn_local(
-            mock_port.accept(move |stream, _, _| {
-                serve_mock(Rc::clone(&mock), Rc::clone(&reads), stream)
-            }),
-        );
+        let (reads, is_release_8) = (Rc::clone(&pair.reads), Rc::clone(&pair.is_release_8));
+        spawn_local(mock_port.accept(move |stream, _, _| {
+            serve_mock(
+                Rc::clone(&mock),
+                Rc::clone(&reads),
+                Rc::clone(&is_release_8),
+                stream,
+            )
+        }));
         spawn_local(port.accept(move |stream, _, ticket| {
             let unproven = Budget::default().admit(ticket);
             let serving = connection::run(Rc::clone(&node), stream, 1, unproven);
@@ -91,7 +98,12 @@ impl Pair {
     }
 }
 
-async fn serve_mock(node: Rc<Node>, reads: Rc<Mutex<()>>, mut stream: TcpStream) {
+async fn serve_mock(
+    node: Rc<Node>,
+    reads: Rc<Mutex<()>>,
+    is_release_8: Rc<Cell<bool>>,
+    mut stream: TcpStream,
+) {
     let mut decoder = Decoder::new(Limits::TRUSTED);
     let mut arrived = Vec::new();
     while stream.read_buf(&mut arrived).await.unwrap() > 0 {
@@ -102,6 +114,11 @@ async fn serve_mock(node: Rc<Node>, reads: Rc<Mutex<()>>, mut stream: TcpStream)
                 Command::Peer(request @ Peer::Read(_)) => {
                     drop(reads.lock().await);
                     node.serve(request).wait().await
+                }
+                Command::Peer(Peer::Do(task))
+                    if is_release_8.get() && matches!(task.work, Work::Sequence(_)) =>
+                {
+                    Outcome::Error("ERR unknown command '2'".into())
                 }
                 Command::Peer(request @ (Peer::Do(_) | Peer::Put { .. })) => {
                     node.serve(request).wait().await
@@ -200,6 +217,78 @@ fn a_batch_runs_at_exec_and_is_answered_as_one_array() {
 }
 
 #[test]
+fn of_the_batches_that_read_and_delete_a_key_one_gets_its_value() {
+    run(async |pair| {
+        let (a, b) = (&pair.moving, &pair.remote);
+        pair.ask(&format!("MSET {a} token {b} token")).await;
+        let take = format!("MULTI; MGET {a} {b}; PING; DEL {a} {b}; EXEC");
+        let (one, two, three) = tokio::join!(pair.ask(&take), pair.ask(&take), pair.ask(&take));
+        let replies = [one, two, three].join(" ");
+        assert_eq!(replies.matches("token").count(), 2, "{replies}");
+    });
+}
+
+#[test]
+fn a_batch_takes_effect_in_order_also_at_an_owner_of_release_8() {
+    run(async |pair| {
+        let k = &pair.remote;
+        for is_release_8 in [false, true] {
+            pair.is_release_8.set(is_release_8);
+            let commands = format!(
+                "MULTI; SET {k} a; INCR {k}; MGET {k} {k}; DEL {k}; INCR {k}; EXEC; GET {k}"
+            );
+            let replies = pair.ask(&commands).await;
+            let error = "-ERR value is not an integer or out of range";
+            let expected = format!("*5 +OK {error} *2 a a :1 :1 1");
+            assert!(replies.ends_with(&expected), "{replies}");
+        }
+    });
+}
+
+#[test]
+fn a_flush_in_a_batch_comes_between_the_commands_on_a_key() {
+    run(async |pair| {
+        let k = &pair.moving;
+        let twice = format!("INCR {k}; INCR {k}");
+        let commands = format!("MULTI; {twice}; FLUSHALL; {twice}; EXEC");
+        let replies = pair.ask(&commands).await;
+        assert!(replies.ends_with("*5 :1 :2 +OK :1 :2"), "{replies}");
+    });
+}
+
+#[test]
+fn a_starting_node_holds_its_clients_until_a_former_peer_has_spoken() {
+    run(async |pair| {
+        pair.node.await_former_peers();
+        let mut client = TcpStream::connect(pair.address).await.unwrap();
+        let increment = format!("INCR {}\r\n", pair.remote);
+        client.write_all(increment.as_bytes()).await.unwrap();
+
+        // A node that joins has lost no request to this one.
+        let beat = |is_heard| format!(r#"CACHE.MEET test ""; CACHE.BEAT 2 {is_heard} "0 0""#);
+        pair.ask(&beat(1)).await;
+        assert_eq!(pair.node.counters.asked.get(), 0);
+        pair.ask(&beat(0)).await;
+        assert_eq!(client.read_u8().await.unwrap(), b':');
+    });
+}
+
+#[test]
+fn a_connection_keeps_its_name_and_gets_the_sections_that_it_asks_for() {
+    run(async |pair| {
+        let commands = "CLIENT GETNAME; CLIENT SETNAME shop; CLIENT GETNAME";
+        assert_eq!(pair.ask(commands).await, "nil +OK shop");
+        let replies = pair.ask("HELLO 2 SETNAME till; CLIENT GETNAME").await;
+        assert!(replies.ends_with(" till"), "{replies}");
+        let info = pair.ask("INFO memory").await;
+        assert!(
+            info.starts_with("# Memory") && info.matches('#').count() == 1,
+            "{info}"
+        );
+    });
+}
+
+#[test]
 fn a_batch_that_is_refused_or_not_finished_has_no_effect() {
     run(async |pair| {
         let k = &pair.remote;
@@ -212,6 +301,37 @@ fn a_batch_that_is_refused_or_not_finished_has_no_effect() {
             assert!(replies.contains(reply), "{replies}");
             assert_eq!(pair.ask(&format!("GET {k}")).await, "nil");
         }
+    });
+}
+
+#[test]
+fn after_a_refused_select_no_command_reaches_database_0() {
+    run(async |pair| {
+        let k = &pair.remote;
+        pair.ask(&format!("SET {k} kept")).await;
+        let commands = format!(
+            "SELECT 1; GET {k}; MGET {k}; MSET {k} lost; DBSIZE; FLUSHDB; MULTI; DEL {k}; EXEC; \
+             PING; SELECT 0; GET {k}"
+        );
+        let replies = pair.ask(&commands).await;
+        assert_eq!(
+            replies.matches("SELECT was refused").count(),
+            6,
+            "{replies}"
+        );
+        assert!(replies.ends_with("errors. +PONG +OK kept"), "{replies}");
+    });
+}
+
+#[test]
+fn after_a_refused_watch_the_next_batch_does_not_run() {
+    run(async |pair| {
+        let batch = format!("MULTI; INCR {}; EXEC", pair.remote);
+        let replies = pair.ask(&format!("WATCH a; {batch}; {batch}")).await;
+        assert!(
+            replies.contains("-EXECABORT") && replies.ends_with("*1 :1"),
+            "{replies}"
+        );
     });
 }
 

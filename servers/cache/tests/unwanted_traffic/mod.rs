@@ -37,49 +37,33 @@ fn await_log(node: &Process, text: &str) {
 }
 
 #[test]
-fn a_cluster_that_had_a_member_at_our_address_is_refused_and_reported() {
-    let first = serve("1", "127.0.0.1:0", &[]);
-    let ours = address_of(&first);
-    let second = serve("2", "127.0.0.1:0", &["--join", &ours.to_string()]);
-    address_of(&second);
-    assert_eq!(ask(ours, "SET key ours"), "+OK");
-    // Node 1 of the other cluster was where ours is now.
-    let theirs = format!("\"0 0\\n1 1 in {ours} 4\\n2 9 in 127.0.0.1:1 4\\n\"");
-    let refusal = ask(ours, &format!("CACHE.MEET \"\" {theirs}"));
-    assert!(refusal.starts_with("-WRONGCLUSTER"), "{refusal}");
-    assert_eq!(ask(ours, &format!("CACHE.BEAT 2 1 {theirs}")), "");
-    await_log(&first, "another cluster");
-    assert_eq!(ask(ours, "EXISTS key"), ":1");
-    for mut node in [first, second] {
-        assert!(node.wait().unwrap().success());
+fn a_node_without_a_cluster_name_has_no_peers() {
+    let mut alone = serve("1", "127.0.0.1:0", &[]);
+    let address = address_of(&alone);
+    let (seed, known) = (address.to_string(), format!("1={address}"));
+    for flags in [["--join", &seed], ["--node", &known]] {
+        let mut node = serve("2", "127.0.0.1:0", &flags);
+        await_log(&node, "--cluster <NAME>");
+        assert_eq!(node.wait().unwrap().code(), Some(2));
     }
-}
+    let refusal = ask(address, &format!("CACHE.JOIN {seed}"));
+    assert!(refusal.contains("without --cluster"), "{refusal}");
 
-#[test]
-fn a_member_with_the_same_cluster_name_is_admitted_after_its_absence() {
-    let first = serve("1", "127.0.0.1:0", &["--cluster", "a"]);
-    let ours = address_of(&first);
-    let second = serve(
-        "3",
-        "127.0.0.1:0",
-        &["--cluster", "a", "--join", &ours.to_string()],
-    );
-    address_of(&second);
-    // Node 2 was away while node 1 restarted and met node 3.
-    let absent = format!("\"0 0\\n1 1 in {ours} 4\\n2 9 in 127.0.0.1:1 4\\n\"");
-    let reply = ask(ours, &format!("CACHE.MEET a {absent}"));
-    assert!(reply.starts_with('+'), "{reply}");
-    for mut node in [first, second] {
-        assert!(node.wait().unwrap().success());
-    }
+    // A cluster without a name, as release 8 allows, had a member at this address.
+    let theirs = format!("\"0 0\\n1 1 in {address} 4\\n\"");
+    let refusal = ask(address, &format!("CACHE.MEET \"\" {theirs}"));
+    assert!(refusal.starts_with("-WRONGCLUSTER"), "{refusal}");
+    assert_eq!(ask(address, &format!("CACHE.BEAT 2 1 {theirs}")), "");
+    await_log(&alone, "another cluster");
+    assert!(alone.wait().unwrap().success());
 }
 
 #[test]
 fn the_second_of_two_nodes_is_no_other_cluster_when_it_comes_back_at_another_address() {
-    let mut first = serve("1", "127.0.0.1:0", &[]);
+    let mut first = serve("1", "127.0.0.1:0", &["--cluster", "a"]);
     let seed = address_of(&first).to_string();
     for _ in 0..3 {
-        let mut second = serve("2", "127.0.0.1:0", &["--join", &seed]);
+        let mut second = serve("2", "127.0.0.1:0", &["--cluster", "a", "--join", &seed]);
         let address = address_of(&second).to_string();
         let knows = || {
             let mut stream = TcpStream::connect(&seed).unwrap();
@@ -100,15 +84,21 @@ fn nodes_with_different_cluster_names_refuse_each_other() {
     let production = serve("1", "127.0.0.1:0", &["--cluster", "production"]);
     let address = address_of(&production);
     let (seed, known) = (address.to_string(), format!("1={address}"));
-    for name in ["staging", ""] {
-        let said =
-            serve("2", "127.0.0.1:0", &["--cluster", name, "--join", &seed]).expect_failure();
-        assert!(
-            said.contains("another cluster: its --cluster differs"),
-            "{said}"
-        );
-    }
-    let staging = serve("2", "127.0.0.1:0", &["--node", &known]);
+    let said = serve(
+        "2",
+        "127.0.0.1:0",
+        &["--cluster", "staging", "--join", &seed],
+    )
+    .expect_failure();
+    assert!(
+        said.contains("another cluster: its --cluster differs"),
+        "{said}"
+    );
+    let staging = serve(
+        "2",
+        "127.0.0.1:0",
+        &["--cluster", "staging", "--node", &known],
+    );
     assert_eq!(ask(address_of(&staging), "SET key staging"), "+OK");
     await_log(&staging, "another cluster");
     assert_eq!(ask(address, "CACHE.DO SET key staging"), "");
@@ -126,40 +116,26 @@ fn nodes_with_different_cluster_names_refuse_each_other() {
 }
 
 #[test]
-fn a_node_of_an_earlier_release_gets_heartbeats_after_it_has_not_understood_the_handshake() {
-    let released = TcpListener::bind("127.0.0.1:0").unwrap();
-    let seed = released.local_addr().unwrap().to_string();
-    let mut node = serve("2", "127.0.0.1:0", &["--node", &format!("1={seed}")]);
-    let own = address_of(&node);
-    let streams = [(); 2].map(|()| released.accept().unwrap().0);
-    let handshake = format!("0 0\n1 0 in {seed} 4\n2 1 in {own} 4\n");
-    let handshake = format!(
-        "*3\r\n$10\r\nCACHE.MEET\r\n$0\r\n\r\n${}\r\n{handshake}\r\n",
-        handshake.len()
-    );
-    let mut pending = Vec::from(streams);
-    // The node dials again whenever this test is too slow for its timeouts.
-    let has_beat = std::iter::repeat_with(|| {
-        let mut stream = pending
-            .pop()
-            .unwrap_or_else(|| released.accept().unwrap().0);
+fn a_node_with_another_number_of_replicas_does_not_join() {
+    let mut first = serve("1", "127.0.0.1:0", &["--cluster", "a", "--replicas", "3"]);
+    let seed = address_of(&first).to_string();
+    let said = serve("2", "127.0.0.1:0", &["--cluster", "a", "--join", &seed]).expect_failure();
+    assert!(said.contains("its --replicas differs"), "{said}");
+    assert!(first.wait().unwrap().success());
+}
+
+#[test]
+fn the_handshake_keeps_its_bytes() {
+    let other = TcpListener::bind("127.0.0.1:0").unwrap();
+    let known = format!("1={}", other.local_addr().unwrap());
+    let mut node = serve("2", "127.0.0.1:0", &["--cluster", "a", "--node", &known]);
+    let handshake = "*3\r\n$10\r\nCACHE.MEET\r\n$1\r\na\r\n$4\r\n0 0\n\r\n";
+    // The node dials again whenever it is too slow for its own timeouts.
+    let sent = other.incoming().find_map(|stream| {
         let mut bytes = vec![0; handshake.len()];
-        stream.read_exact(&mut bytes).ok()?;
-        assert_eq!(String::from_utf8_lossy(&bytes), handshake);
-        stream
-            .write_all(b"-ERR unknown command 'CACHE.MEET'\r\n")
-            .ok()?;
-        // One of the two connections carries no heartbeats.
-        stream
-            .set_read_timeout(Some(Duration::from_millis(400)))
-            .ok()?;
-        let mut bytes = [0; 19];
-        stream.read_exact(&mut bytes).ok().map(|()| bytes)
+        stream.unwrap().read_exact(&mut bytes).ok().map(|()| bytes)
     });
-    assert_eq!(
-        has_beat.flatten().next().unwrap(),
-        *b"*4\r\n$10\r\nCACHE.BEAT"
-    );
+    assert_eq!(sent.unwrap(), handshake.as_bytes());
     assert!(node.wait().unwrap().success());
 }
 

@@ -54,6 +54,7 @@ machine 2 mesh serve --dir m2 --id 2 --listen node2:7002 --peer-listen node2:800
 names 8002 cat mesh.log
 stop
 
-machine 2 cache serve --id 2 --listen node2:7002 --memory 8MiB --node 1=node1:7001 2> cache.log &
+machine 2 cache serve --id 2 --listen node2:7002 --memory 8MiB --cluster shop \
+  --node 1=node1:7001 2> cache.log &
 names 7002 cat cache.log
 names 7002 redis-cli -h 127.0.1.1 -p 7002 info
