@@ -177,10 +177,11 @@ impl View {
         for moved in plan.moves().filter(|moved| moved.to == node) {
             let is_up = |id: &u16| self.up().any(|up| up == *id);
             // Prefer live sources. The others are worth trying too: a node that left on purpose may
-            // still answer.
-            let (up, gone): (Vec<u16>, Vec<u16>) = plan.sources(moved).partition(is_up);
-            let sources = up.into_iter().chain(gone).collect();
-            let ranges = gains.entry(sources).or_default();
+            // still answer. The node that gives the range up comes last among its kind. If `node`
+            // has restarted before it counted as down, that one has never had the values.
+            let mut sources = Vec::from_iter(plan.sources(moved));
+            sources.sort_by_key(|id| (!is_up(id), *id == moved.from));
+            let ranges = gains.entry(Nodes::from_iter(sources)).or_default();
             ranges.push(moved.positions.first, moved.positions.last);
         }
         gains
@@ -257,6 +258,17 @@ mod tests {
         let gains = view.gains(&view.without(1), 1);
         let is_gained = |key| gains.values().any(|ranges| ranges.contains(key));
         assert!(keys().all(|key| is_gained(key) == view.owners(key).contains(1)));
+    }
+
+    #[test]
+    fn a_node_that_refetches_asks_the_other_owner_first() {
+        let view = view(&[1, 2, 3], &[]);
+        for (sources, ranges) in view.gains(&view.without(1), 1) {
+            let first = sources.first().unwrap();
+            let mut gained = keys().filter(|key| ranges.contains(*key)).peekable();
+            assert!(gained.peek().is_some());
+            assert!(gained.all(|key| view.owners(key).contains(first)));
+        }
     }
 
     #[test]
