@@ -50,6 +50,7 @@ fn the_error_of_a_call_says_whether_it_may_be_repeated() {
     let maybe_applied = [
         (Error::Unknown, "only with an idempotency key"),
         (Error::AnswerLost, "was applied earlier"),
+        (Error::KeyExpired, "do not retry it with this key"),
         (Error::Incomplete, "recorded but not finished"),
     ];
     let lasting = [
@@ -186,12 +187,17 @@ fn events_alarms_and_waits_name_what_they_are_about() {
         (Waiting::Discovery { silent: vec![NODE] }, "from nodes 7;"),
         (Waiting::Quorum { silent: vec![] }, "from nodes none;"),
         (Waiting::AdmissionBlocked, "restart or remove a member"),
+        (
+            Waiting::FirstStatesDiffer { peers: vec![NODE] },
+            "nodes 7 have another first state",
+        ),
     ]);
     assert_texts(&[
         (Alarm::ApplyStalled, "hangs"),
         (Alarm::StateTooLarge, "`state_bytes_max`"),
         (Alarm::StatesDiffer, "different digests"),
         (Alarm::WindowTooSmall(NODE), "too long for node 7"),
+        (Alarm::FirstStateDiffers(NODE), "node 7 has another first"),
     ]);
     assert_texts(&[
         (GroupError::Unknown, "no such group"),

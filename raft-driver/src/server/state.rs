@@ -15,7 +15,8 @@ use raft_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::format::codec;
+use super::apply::digest::{Hashes, structure};
+use super::format::codec::{self, Ignored};
 use super::prelude::*;
 use super::{Commands, Stop};
 
@@ -63,20 +64,23 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// the same answers. So `apply` reads no clock, draws no random number, and does not depend on the
 /// order of a `HashMap`. [`Context`] has a time on which all members agree.
 ///
+/// A node stores the state with which it begins, and restores that if a later start passes another
+/// while there is no snapshot. So a new `Default` changes only clusters that are created later.
+///
 /// On a real node, every method that takes `self` runs on a thread of the node, and so does `drop`.
 /// So a state may block on an async runtime, as tokio's `Handle::block_on` does.
 ///
 /// A later release of the program applies the old log again, so a changed rule must ask
-/// [`Context::version`]. A member ignores the fields that its program does not have, and raises
-/// [`Alarm::FieldIgnored`](super::Alarm::FieldIgnored), so use a new field only once
-/// [`Status::common_version`](super::Status::common_version) allows it. The manual's page "Changing
-/// your program" has the steps for each kind of change.
+/// [`Context::version`]. A member stops at a field with a value that its program does not have, so
+/// use a new field only once [`Status::common_version`](super::Status::common_version) allows it.
+/// The manual's page "Changing your program" has the steps for each kind of change.
 ///
 /// Commands, answers and serde snapshots are stored as MessagePack with field names. As in JSON,
-/// `Some(None)` is read back as `None`, and so is an `Option<serde_json::Value>` with a null. Unlike
-/// in JSON, `IpAddr` and `SocketAddr` cannot be read back under serde's `tag`, `untagged` or
-/// `flatten`. A `Vec<u8>` in a command is stored as bytes, except under those three attributes. There,
-/// and in answers and states, mark large ones with `serde_bytes`.
+/// `Some(None)` would be read back as `None`, and so would an `Option<serde_json::Value>` with a
+/// null. So a command with such a value is refused, an answer is not kept for a retry, and a
+/// snapshot fails. Unlike in JSON, `IpAddr` and `SocketAddr` cannot be read back under serde's
+/// `tag`, `untagged` or `flatten`. A `Vec<u8>` in a command is stored as bytes, except under those
+/// three attributes. There, and in answers and states, mark large ones with `serde_bytes`.
 #[doc(alias("RaftStateMachine", "FSM", "App"))]
 pub trait StateMachine: Send + 'static {
     /// A change of the state. Later versions of the program must still be able to read the commands
@@ -161,7 +165,8 @@ pub trait StateMachine: Send + 'static {
     /// For a state that is stored on its own: the [index](Context::index) of the last command that
     /// it contains, and zero before the first. Store it in the same transaction as the command's
     /// effect, and include it in snapshots. A start then applies only later commands, and the state
-    /// is frozen only for a backup or for a member that needs it.
+    /// is copied only for a backup or for a member that needs it. Such a state must implement
+    /// [`owner`](Self::owner) and [`set_owner`](Self::set_owner), or its node stops.
     #[doc(alias("last_applied", "on_disk"))]
     fn applied_index(&self) -> Option<u64> {
         None
@@ -295,6 +300,12 @@ pub trait Frozen: Sized + Send + 'static {
     #[doc(hidden)]
     const IS_SERDE: bool = false;
 
+    /// Hashes the state by its structure, if serde writes it. It ends early once `check` fails.
+    #[doc(hidden)]
+    fn hash_structure(&self, _check: &dyn Fn() -> io::Result<()>) -> Option<io::Result<Hashes>> {
+        None
+    }
+
     /// Writes the whole state. `out` is buffered.
     ///
     /// # Errors
@@ -315,20 +326,18 @@ pub trait Frozen: Sized + Send + 'static {
 impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
     const IS_SERDE: bool = true;
 
+    fn hash_structure(&self, check: &dyn Fn() -> io::Result<()>) -> Option<io::Result<Hashes>> {
+        Some(structure::hash(self, check))
+    }
+
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
-        let written = codec::write(&self, out)?;
-        if !written.is_empty() {
-            lossy::check(
-                &written,
-                Box::new(move |out| codec::write(&self, out)),
-                |bytes| codec::write(&Self::read(bytes)?, &mut io::sink()),
-            );
-        }
+        codec::write(&self, out)?;
+        lossy::note_written(self);
         Ok(())
     }
 
     fn read(mut snapshot: SnapshotReader) -> io::Result<T> {
-        snapshot.value()
+        snapshot.value().inspect(lossy::note_read)
     }
 }
 
@@ -430,15 +439,15 @@ impl SnapshotReader {
         self.version
     }
 
-    /// Reads the next value, as serde has written it. A field that `T` does not have raises
-    /// [`Alarm::FieldIgnored`](super::Alarm::FieldIgnored), unless its value is empty.
+    /// Reads the next value, as serde has written it.
     ///
     /// # Errors
     ///
-    /// The file is damaged, or the bytes are not of this type.
+    /// The file is damaged, or the bytes are not of this type. A field that `T` does not have is
+    /// an error too, unless its value is nil, false, zero or empty.
     pub fn value<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         codec::read(&mut self.bytes).map_err(|error| {
-            if error.kind() != io::ErrorKind::Unsupported {
+            if error.kind() != io::ErrorKind::Unsupported || Ignored::cause_of(&error).is_some() {
                 return error;
             }
             let advice = if self.is_own {

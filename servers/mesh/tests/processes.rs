@@ -48,6 +48,14 @@ struct Process {
 }
 
 impl Process {
+    /// Founds a mesh in `directory`, and serves it as node 1.
+    async fn found(root: &Path, directory: &str, options: &str) -> Self {
+        let place = format!("--dir {directory} --id 1");
+        run(root, &format!("init {place}")).unwrap();
+        let served = Self::serve(root, &format!("{place} {options}")).await;
+        served.unwrap()
+    }
+
     /// Returns when it serves clients, or its log if it ends instead.
     async fn serve(root: &Path, options: &str) -> Result<Self, String> {
         Self::serve_at(root, "127.0.0.1:0", options).await
@@ -166,6 +174,25 @@ async fn commands_answer_as_in_redis() {
         EXISTS new full -> :0"
     );
     talk(&cluster, 0, &refusals).await;
+}
+
+#[tokio::test]
+async fn an_option_is_carried_out_or_refused() {
+    let cluster = start(1).await;
+    let script = "
+        CLIENT SETNAME shop -> +OK
+        client setinfo lib-name shop -> +OK
+        CLIENT SETTLE down -> -ERR unknown subcommand 'SETTLE'
+        CLIENT REPLY OFF -> -ERR unknown subcommand
+        COMMAND ->
+        COMMAND DOCS ->
+        COMMAND COUNT -> -ERR unknown subcommand
+        COMMAND GETKEYS SET a b -> -ERR unknown subcommand
+        MESH.DUMP 0 SOME -> -ERR syntax error
+        INFO replication ->";
+    talk(&cluster, 0, script).await;
+    let info = cluster.ask(0, &["INFO", "server", "Mesh"]).await.unwrap();
+    assert!(info.contains("mesh_id:1"), "{info}");
 }
 
 #[tokio::test]
@@ -289,9 +316,11 @@ async fn keys_have_three_copies_while_nodes_join_leave_and_are_cut_off() {
         cluster.add().await.unwrap();
     }
     comes_true(&cluster, 4, &all("early")).await;
-    let held: u32 = cluster.ask(4, &["DBSIZE"]).await.unwrap()[1..]
-        .parse()
-        .unwrap();
+    cluster.wait_until_caught_up().await.unwrap();
+    talk(&cluster, 4, "DBSIZE -> -ERR this node owns only some keys").await;
+    let info = cluster.ask(4, &["INFO"]).await.unwrap();
+    let held = info.lines().find_map(|it| it.strip_prefix("mesh_keys:"));
+    let held: u32 = held.unwrap().parse().unwrap();
     assert!(
         (15..35).contains(&held),
         "three fifths of 40 keys, and not {held}"
@@ -373,4 +402,19 @@ fn the_demonstration_loses_nothing_and_shows_the_conflicts() {
         text.lines().all(|line| line.chars().count() <= 80),
         "{text}"
     );
+}
+
+#[tokio::test]
+async fn an_acknowledged_write_outlasts_its_node() {
+    // On a loaded machine a peer may be slow without being stalled.
+    let options = ["--peer-wait", "60000"];
+    let started = Cluster::start_with(Path::new(PROGRAM), 3, &options).await;
+    let mut cluster = started.unwrap();
+    for round in 1..=3 {
+        talk(&cluster, 0, &format!("INCR count -> :{round}")).await;
+        cluster.kill(0).await.unwrap();
+        talk(&cluster, 1, &format!("GET count -> {round}")).await;
+        cluster.restart(0).await.unwrap();
+        cluster.wait_until_caught_up().await.unwrap();
+    }
 }

@@ -5,12 +5,15 @@
 //! Setting `next_review` to the current time makes that turn do the periodic housekeeping too.
 //! Setting `is_urgent` keeps it from delaying any frames.
 
+use std::sync::atomic::Ordering;
+
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::LogIndex;
 use raft_core::error::{Fault, FrameError, HandleError};
+use raft_core::{Identity, LogIndex};
 
 use super::closing::Closing;
+use super::first_state::statement::{self, Comparison};
 use super::proposals::{Proposal, Queued};
 use super::soundness::StopCheck;
 use super::{Replica, peers};
@@ -29,6 +32,11 @@ impl Replica {
         let (request, reply, timeout) = match mail {
             Mail::Call(request, reply, timeout) => (request, reply, timeout),
             Mail::Commands(bundle, timeout) => {
+                if self.env.shared.has_keys.load(Ordering::Relaxed) {
+                    for (payload, reply) in bundle.commands() {
+                        self.proposals.note_key(&self.env, payload, reply);
+                    }
+                }
                 self.offer(Queued::Bundle(bundle), timeout.into());
                 return Ok(());
             }
@@ -42,6 +50,7 @@ impl Replica {
         match request {
             Request::Command(bytes) => self.proposals.push(bytes, reply),
             Request::AboveQuota(bytes) => {
+                self.proposals.note_key(&self.env, &bytes, &reply);
                 let proposal = Proposal { bytes, reply };
                 self.store.quota.hold(&self.env, proposal, timeout.into());
             }
@@ -122,7 +131,8 @@ impl Replica {
             }
             (Work::Save(mut saver), _) => {
                 if let Some((index, hash)) = saver.digested.take() {
-                    self.verifier.handle_digested(env, index, hash);
+                    self.verifier
+                        .handle_digested(env, index, hash.map(|hashes| hashes.ordered));
                     self.report.next_review = env.now;
                 }
                 self.store.handle_saved(env, saver);
@@ -215,20 +225,54 @@ impl Replica {
             }
             // All other messages belong to discovery and admission.
             (message, _) => {
-                self.report.note_peer(now, from);
-                // `salt` keeps nodes with different backups from bootstrapping a cluster together.
-                let origin = &self.origin;
-                let message = origin.salt(message);
-                let send = &mut |to, response: DriverMessage<'_>| {
-                    env.send(link, to, origin.salt(response))
-                };
-                let newcomer =
-                    self.admission
-                        .handle_message(&mut self.machine, now, from, message, send)?;
-                if let (Some(newcomer), Some(raft)) = (newcomer, self.machine.raft_mut()) {
-                    self.membership
-                        .admit(env, raft, link, newcomer, &self.admission);
+                let first_states = statement::compare(env.first_state.as_ref(), message, bytes);
+                self.handle_admission(from, message, first_states, link)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles a message of discovery or admission, whose sender's first state compares with this
+    /// node's as `first_states` says.
+    fn handle_admission(
+        &mut self,
+        from: NodeId,
+        message: DriverMessage<'_>,
+        first_states: Comparison,
+        link: &mut dyn Link,
+    ) -> Result<(), Stop> {
+        let now = self.env.now;
+        self.report.note_peer(now, from);
+        match message {
+            // A cluster that is restored begins with its backup, and not with a first state.
+            DriverMessage::BlankToo { .. } if self.restoring().is_none() => {
+                if first_states == Comparison::Different {
+                    self.report.differing.insert(from);
+                    return Ok(());
                 }
+                self.report.differing.remove(&from);
+            }
+            DriverMessage::Newcomer { incarnation, .. } => {
+                let newcomer = Identity::new(from, incarnation);
+                self.outgoing.newcomers.note(newcomer, first_states);
+            }
+            _ => {}
+        }
+
+        // `salt` keeps nodes with different backups from bootstrapping a cluster together.
+        let (env, origin) = (&mut self.env, &self.origin);
+        let message = origin.salt(message);
+        let send = &mut |to, response: DriverMessage<'_>| env.send(link, to, origin.salt(response));
+        let newcomer =
+            self.admission
+                .handle_message(&mut self.machine, now, from, message, send)?;
+        if let (Some(newcomer), Some(raft)) = (newcomer, self.machine.raft_mut()) {
+            let is_initial = self.membership.is_bootstrapping(raft, &self.admission)
+                && self.admission.founders().contains(&from);
+            let newcomers = &mut self.outgoing.newcomers;
+            if newcomers.may_admit(env, raft, (from, first_states), is_initial) {
+                self.membership
+                    .admit(env, raft, link, newcomer, &self.admission);
             }
         }
         Ok(())

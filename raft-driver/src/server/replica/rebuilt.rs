@@ -28,7 +28,6 @@ use crate::server::report::error::{invalid_data, prefixed};
 use crate::server::storage::Storage;
 use crate::server::storage::backup::Unapplied;
 use crate::server::storage::index::Index;
-use crate::server::storage::kept;
 use crate::server::{Machine, Reason};
 
 /// Explains why the snapshot `file` cannot be restored.
@@ -134,12 +133,14 @@ pub(super) fn final_roster(mut roster: Roster, raft: &Machine) -> Roster {
 pub(super) struct StateRebuilder {
     pub(super) app: Box<dyn App>,
     pub(super) format: Format,
+    /// Whether different digests prove that first states differ.
+    pub(super) is_compared: bool,
+    /// A larger first state is stored without being read back.
+    pub(super) read_back_bytes_max: u64,
     pub(super) storage: Storage,
     pub(super) roster: Roster,
     /// The snapshot file that the state is based on, if there is one.
     pub(super) snapshot: Option<StoredSnapshot>,
-    /// If the program has ignored data: a message for the log that says where that data still is.
-    pub(super) rescue: Option<String>,
 }
 
 impl StateRebuilder {
@@ -150,9 +151,6 @@ impl StateRebuilder {
             let file = self.storage.real_name(&file_of(&name));
             self.restore(name.last, name.checksum, self.app.applied_index())
                 .map_err(|error| unusable_snapshot(&file, error))?;
-            if !self.app.ignored().is_empty() {
-                self.rescue = Some(kept::keep(&mut self.storage, &file_of(&name)));
-            }
         }
         Ok(last)
     }
@@ -261,12 +259,7 @@ impl StateRebuilder {
             // If this fails, the file is removed with the next snapshot.
             let _ = self.storage.remove(&file_of(&copy));
         }
-        let first = first?;
-        if !self.app.ignored().is_empty() {
-            let text = format!("keep the backup {path:?}, because this restore has dropped data");
-            self.rescue = Some(text);
-        }
-        Ok((copy, first))
+        Ok((copy, first?))
     }
 
     /// Applies the unapplied commands of a salvaged backup, and saves the result as a new snapshot.

@@ -164,7 +164,12 @@ fn await_snapshot(cluster: &Cluster<'_>) -> Result<()> {
         return Ok(());
     }
     cluster.write_ballast("the node has a snapshot file", 0, || {
-        Ok(image(cell, node)?.has(SNAPSHOT_HEADER))
+        let mut files = image(cell, node)?;
+        // A driver's first state has the same header.
+        files
+            .0
+            .retain(|name, _| !name.to_string_lossy().contains("first-state-"));
+        Ok(files.has(SNAPSHOT_HEADER))
     })
 }
 
@@ -207,7 +212,7 @@ pub(super) fn last_write(cell: &Cell) -> Result<Outcome> {
     let before = loop {
         let before = image(cell, node)?;
         cluster.verify([node])?;
-        // mesh acknowledges a write that one disk has, and nothing can repair the only copy.
+        // With slow peers mesh acknowledges a write with one copy, which nothing can repair.
         cluster.await_copies()?;
         node.signal(Signal::STOP)?;
         cell.until_true("the node is suspended", || node.is_suspended())?;
