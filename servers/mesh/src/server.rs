@@ -293,6 +293,8 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let opened = open(&options, &announced, start, security);
     let (node, peers, watch) =
         opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
+    let folder = &mut Folder::unlocked(&options.dir);
+    options.password_removal.check(folder, password.as_ref())?;
 
     let server = Rc::new(Server {
         node: RefCell::new(node),
