@@ -51,8 +51,9 @@ impl Recorder {
 
     pub(super) fn record(&mut self, place: u64, form: u64) {
         let hash = mix(place, form);
-        let pair = (place as u16, (hash >> 32) as u32);
-        let is_recent = self.recent[hash as usize % RECENT].replace(pair) == Some(pair);
+        let pair = ((place & 0xffff) as u16, (hash >> 32) as u32);
+        let slot = self.recent.get_mut((hash & 0xffff) as usize % RECENT);
+        let is_recent = slot.is_some_and(|slot| slot.replace(pair) == Some(pair));
         if !is_recent && self.pairs.len() <= PAIRS_MAX {
             self.pairs.insert(pair);
         }

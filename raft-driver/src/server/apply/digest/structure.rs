@@ -228,7 +228,8 @@ impl<'a, 'b> Serializer for Value<'a, 'b> {
 
     fn serialize_u128(self, value: u128) -> Hashed {
         let high = mix(Kind::Integer as u64, (value >> 64) as u64);
-        self.leaf(Kind::Integer, (value != 0).then(|| mix(high, value as u64)))
+        let low = (value & 0xffff_ffff_ffff_ffff) as u64;
+        self.leaf(Kind::Integer, (value != 0).then(|| mix(high, low)))
     }
 
     fn serialize_bool(self, value: bool) -> Hashed {
