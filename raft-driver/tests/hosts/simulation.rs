@@ -130,7 +130,9 @@ impl Run {
             seen: BTreeSet::new(),
             retiring: None,
             renews: seed % 3 == 2,
-            rolls_out: seed % 2 == 1,
+            // Not with other first states. Between programs that write them differently those are
+            // only doubtful, so a member may get the log, and is then rightly stopped.
+            rolls_out: matches!(seed % 4, 1 | 2),
             truth: Truth::new(frame_delay_max, flaw),
             coverage: BTreeMap::new(),
         }

@@ -72,6 +72,12 @@ fn add(amount: u64) -> NewCommand {
     NewCommand::Add { note, amount }
 }
 
+/// A command that the old program can apply, because its new field is empty.
+const fn add_without_note(amount: u64) -> NewCommand {
+    let note = String::new();
+    NewCommand::Add { note, amount }
+}
+
 /// Repeats a command until the node has dropped the start of its log.
 fn drop_the_log<S: StateMachine>(node: &Handle<S>, command: &S::Command) {
     wait_for(|| {
@@ -104,11 +110,11 @@ fn a_rolling_upgrade_reads_old_snapshots_and_reports_the_common_version() {
 
     drop(second);
     let second = start::<New>(&site, 2).unwrap();
-    assert_eq!(second.execute(&add(1)).wait(), Ok(6));
+    assert_eq!(second.execute(&add_without_note(1)).wait(), Ok(6));
     assert_eq!(first.read(|old| old.0).wait(), Ok(6));
     for (to, leader) in [(2, &second), (1, &second)] {
         leader.transfer(Some(to)).wait().unwrap();
-        second.execute(&add(0)).wait().unwrap();
+        second.execute(&add_without_note(0)).wait().unwrap();
         assert!(first.status().common_version <= 1 && second.status().common_version <= 1);
     }
 
@@ -198,7 +204,7 @@ fn a_held_version_keeps_the_way_back_open() {
     let site = Site::switched().with(SETTINGS.hold_version(1));
     let new = start::<New>(&site, 1).unwrap();
     status_when(&new, |status| status.common_version == 1);
-    new.execute(&add(3)).wait().unwrap();
+    new.execute(&add_without_note(3)).wait().unwrap();
     drop(new);
     let old = start::<Old>(&site, 1).unwrap();
     assert_eq!(old.read(|old| old.0).wait(), Ok(3));
