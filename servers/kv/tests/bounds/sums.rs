@@ -1,11 +1,18 @@
 //! `INCRBYFLOAT` and `HINCRBYFLOAT` add exactly, from version 8 of the log on.
 
+use kv::command::{self, Command};
 use kv::operation::{Change, version_of};
+use kv::pubsub::Hub;
+use kv::script::{Ahead, Attempt};
 use kv::store::Store;
+use kv::timestamp::Timestamp;
 use kv::version::Version;
+use raft_core::LogIndex;
+use resp::Protocol;
+use resp::encode::Encoder;
 
 use super::entries::{encoded, entry, read};
-use super::{check, say};
+use super::{check, request, say};
 use crate::support::{Node, decoded, for_both, saved};
 
 const SPECIMENS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/specimens");
@@ -25,6 +32,22 @@ fn the_first_float_increment_keeps_all_digits_of_a_whole_number(protocol: &str) 
         say(client, &format!("{set} 12345678901234567"));
         assert_eq!(client.call(&add), "12345678901234569");
     }
+}
+
+#[test]
+fn a_script_behind_the_entry_that_raises_the_version_is_told_the_sum_that_is_stored() {
+    let (store, mut ahead, hub) = (Store::default(), Ahead::default(), Hub::new(0));
+    ahead.add_entry(LogIndex::new(1), &encoded(Change::ExactSums), &store);
+
+    let mut attempt = Attempt::new(&store, &mut ahead, &hub, Timestamp(1000).into());
+    let mut reply = Vec::new();
+    kv::answer::for_each_request(&request("INCRBYFLOAT n 12345678901234567"), |args| {
+        let Ok(Command::Write(write)) = command::parse(args) else {
+            panic!("INCRBYFLOAT is a write");
+        };
+        attempt.write(&write, &mut Encoder::new(&mut reply, Protocol::Resp2));
+    });
+    assert_eq!(str::from_utf8(&reply), Ok("$17\r\n12345678901234567\r\n"));
 }
 
 /// The same sums before and after the entry that raises the version.

@@ -20,6 +20,7 @@ use raft_core::LogIndex;
 
 use crate::base::budget::STEPS_MAX;
 use crate::base::timestamp::Timestamp;
+use crate::base::version::Version;
 use crate::state::operation::{Change, Operation};
 use crate::state::store::{Outcome, Store};
 
@@ -46,6 +47,8 @@ pub struct Ahead {
     clock: Timestamp,
     /// The last pending entry that removes every key, as `FLUSHALL` does.
     cleared: Option<LogIndex>,
+    /// The version to which a pending entry raises the log, if that changes the results of sums.
+    raised: Option<Version>,
     /// The keys that pending entries involve, or that an attempt has copied.
     keys: HashMap<Box<[u8]>, PendingKey>,
     /// The future values of the copied keys. A copied key that is absent here will not exist.
@@ -133,6 +136,7 @@ impl Ahead {
         self.spent = 0;
         self.clock = Timestamp::default();
         self.cleared = None;
+        self.raised = None;
     }
 
     /// Adds the next pending entry to the view. `store` is the applied map.
@@ -145,6 +149,10 @@ impl Ahead {
         // The copies have no sharding state. If a script's hash slot moves to another shard
         // meanwhile, its transaction is refused when it is applied.
         if matches!(operation.change, Change::Shard(_)) {
+            return;
+        }
+        if matches!(operation.change, Change::ExactSums) {
+            self.raised = Some(operation.change.version());
             return;
         }
         // A part is a fragment of a long write, here left by an earlier leader. It may change any
@@ -266,7 +274,9 @@ impl Ahead {
     /// already. The copy is kept at least until entry `last` is applied, so a caller that only
     /// reads passes `LogIndex::ZERO`.
     pub(super) fn copy(&mut self, name: &[u8], last: LogIndex, store: &Store) {
-        self.copies.set_version(store.version());
+        let applied = store.version();
+        let version = self.raised.map_or(applied, |raised| raised.max(applied));
+        self.copies.set_version(version);
         let deferred = match self.keys.get_mut(name) {
             Some(key) => {
                 key.last = key.last.max(last);
