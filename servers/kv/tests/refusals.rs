@@ -34,6 +34,32 @@ fn after_a_refused_select_no_command_reaches_database_0() {
 }
 
 #[test]
+fn a_script_that_ignores_a_refused_select_does_not_reach_database_0() {
+    let node = Node::alone("raft");
+    let run = |text: &str| {
+        let script = format!("redis.pcall('select', 1) {text}");
+        node.call(&["EVAL", &script, "0"])
+    };
+    assert_eq!(node.call(&["SET", "a", "1"]), "+OK");
+    let read = "return redis.call('get', 'a')";
+    assert_eq!(run(&format!("redis.call('select', 0) {read}")), "1");
+    for text in ["return redis.call('flushdb')", read] {
+        assert_says(run(text), "only database 0 exists");
+    }
+    assert_eq!(node.call(&["EVAL", read, "0"]), "1");
+}
+
+#[test]
+fn a_transaction_that_may_run_at_another_node_cannot_select_notifications() {
+    let node = Node::alone_with("raft", &["--forward"]);
+    let client = &mut node.connect();
+    assert_eq!(say(client, "MULTI"), "+OK");
+    let said = say(client, "CONFIG SET notify-keyspace-events Ex");
+    assert_says(said, "not allowed inside a transaction");
+    assert_says(say(client, "EXEC"), "-EXECABORT");
+}
+
+#[test]
 fn what_kv_does_not_carry_out_is_refused() {
     let node = Node::alone("raft");
     let client = &mut node.connect();

@@ -16,8 +16,9 @@
 //! each thread.
 //!
 //! While it runs, the import keeps a *marker*, the key `kv:import`, at the target. The marker shows
-//! that the target's keys belong to this run, which may therefore overwrite them. Keys that only the
-//! target has when a run begins may be their only copy, so it deletes them only if it is told to.
+//! that the target's keys belong to this run, which may therefore overwrite them. The target may
+//! hold the only copy of a key that the source lacks when a run begins, so the run deletes such
+//! keys only if it is told to.
 
 mod changes;
 mod check;

@@ -64,8 +64,8 @@ pub(crate) enum Served {
 const PROCEED: Served = Served::Yes(Next::Continue);
 
 /// The error for a command on keys after a refused `SELECT`.
-const NO_DATABASE: &str = "ERR SELECT is not allowed in cluster mode, and this connection has tried it: only database 0 \
-     exists, so use that or send SELECT 0";
+const NO_DATABASE: &str = "ERR SELECT is not allowed in cluster mode, and this connection has \
+                           tried it: only database 0 exists, so use that or send SELECT 0";
 
 /// One client's state and the node's, borrowed for as long as it takes to serve a request.
 pub(crate) struct Service<'a> {

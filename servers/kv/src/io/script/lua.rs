@@ -47,6 +47,8 @@ const SOURCE: &str = "@user_script";
 const NO_MEMORY: &str = "not enough memory";
 /// The start of the error reply to a command that does not exist.
 const UNKNOWN: &str = "ERR Unknown Redis command called from script";
+/// The error for a command on keys after a refused `SELECT`.
+const NO_DATABASE: &str = "ERR this script has tried SELECT, but only database 0 exists";
 
 /// A Lua state that has run the prelude.
 #[derive(Debug)]
@@ -71,6 +73,8 @@ struct Run {
     line: Cell<Option<usize>>,
     /// The bytes of write commands that count towards `WRITTEN_BYTES_MAX`.
     written: Cell<usize>,
+    /// The latest `SELECT` was refused, so the script may believe that it is in another database.
+    lacks_database: Cell<bool>,
     /// What `TIME` shows throughout the run, in microseconds since 1970.
     time: Cell<u64>,
 }
@@ -153,6 +157,7 @@ impl Interpreter {
         self.run.protocol.set(Protocol::Resp2);
         self.run.line.set(None);
         self.run.written.set(0);
+        self.run.lacks_database.set(false);
 
         // The closure returns `Some` with the error text if the script raised an error.
         let start = out.len();
@@ -241,6 +246,16 @@ impl Interpreter {
         })
     }
 
+    /// Parses the request of one `redis.call`, and records whether a `SELECT` is refused.
+    fn parse<'a>(&self, args: Args<'a>) -> Result<Command<'a>, CommandError> {
+        let specification = command::find(args)?;
+        let parsed = specification.parse_request(args);
+        if specification.name == "select" {
+            self.run.lacks_database.set(parsed.is_err());
+        }
+        parsed
+    }
+
     /// Executes the request of one `redis.call`, and encodes its reply. Fails only if the script
     /// exceeds a limit.
     fn serve(
@@ -250,7 +265,10 @@ impl Interpreter {
         attempt: &mut Attempt<'_>,
         encoder: &mut Encoder<'_>,
     ) -> mlua::Result<()> {
-        for_each_request(request, |args| match command::parse(args) {
+        for_each_request(request, |args| match self.parse(args) {
+            Ok(command) if self.run.lacks_database.get() && command.needs_database() => {
+                encoder.error(NO_DATABASE);
+            }
             Ok(Command::Read(read)) => attempt.read(&read, encoder),
             Ok(Command::Write(_)) if call.is_read_only => {
                 encoder.error("ERR Write commands are not allowed from read-only scripts.");

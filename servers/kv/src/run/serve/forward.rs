@@ -38,8 +38,8 @@ fn classify(command: &Command<'_>, consistency: Consistency) -> Option<Kind> {
     (consistency == Consistency::Linearizable).then_some(read)
 }
 
-/// Whether a command reads or changes the state of its connection. In a forwarded transaction it
-/// would act on this node's connection to the leader, instead of the client's.
+/// Whether a command concerns the state of its connection, or the notifications that it gets. In a
+/// forwarded transaction it would act on this node's connection to the leader, or on the leader.
 fn concerns_connection(command: &Command<'_>) -> bool {
     use Session::{Id, Name, ReadOnly, ReadWrite, SetLibrary, SetLibraryVersion, SetName};
     match command {
@@ -47,7 +47,7 @@ fn concerns_connection(command: &Command<'_>) -> bool {
             command,
             ReadOnly | ReadWrite | Id | Name | SetName(_) | SetLibrary(_) | SetLibraryVersion(_)
         ),
-        command => matches!(command, Command::Client(_)),
+        command => matches!(command, Command::Client(_) | Command::SetNotifications(_)),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Parses the commands that monitoring tools use: `MEMORY USAGE`, `OBJECT` and `SLOWLOG`.
 //!
 //! The command table calls each parser with `Words`, a cursor over the arguments after the
-//! command's name. `MEMORY USAGE` and `OBJECT` are reads, which `Aspect::answer` answers. Reads leave no
-//! trace, so the questions about a key's use get an error, as in Redis under an eviction policy
-//! that does not track them.
+//! command's name. `MEMORY USAGE` and `OBJECT` are reads, which `Aspect::answer` answers. Reads
+//! leave no trace, so the questions about a key's use get an error, as in Redis under an eviction
+//! policy that does not track them.
 
 use resp::encode::Encoder;
 
