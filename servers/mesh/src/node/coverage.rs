@@ -48,8 +48,8 @@ impl<D: Directory> Node<D> {
         let members = self.view().members;
         if members.len() > COPIES || !members.contains(self.id.member()) {
             Err("ERR this node owns only some keys; count with SCAN, or see mesh_keys in INFO")
-        } else if self.is_new() {
-            Err("TRYAGAIN this node is new and has not received all keys; use another node")
+        } else if self.is_new() || self.meta.settled.len() > COPIES {
+            Err("TRYAGAIN this node has not received all keys yet; use another node")
         } else {
             Ok(self.store.live())
         }
@@ -62,11 +62,13 @@ impl<D: Directory> Node<D> {
     }
 
     /// Returns how many members are reached, and how many are not. A new node has not received its
-    /// keys yet, so reaching it does not count.
+    /// keys yet, so reaching it does not count. A removed node counts as away until the members
+    /// have caught up without it, because its keys have fewer copies among them until then.
     fn count_members(&self) -> (usize, usize) {
         let (members, reached) = (self.view().members, self.reached());
         let present = Id::all().filter(|node| (members & reached).contains(node.member()));
         let established = present.filter(|node| !self.progress_of(*node).0.is_empty());
-        (established.count(), (members - reached).len())
+        let holders = members | (self.meta.settled & self.view().admitted);
+        (established.count(), (holders - reached).len())
     }
 }

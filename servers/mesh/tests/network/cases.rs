@@ -134,6 +134,30 @@ fn count_refused_keys(network: &mut Network) -> usize {
 }
 
 #[test]
+fn a_removal_does_not_make_a_part_of_the_keys_pass_for_all() {
+    let mut network = Network::of(4);
+    keys(40).for_each(|key| _ = network.ask(1, &key, set("value")));
+    network.calm();
+    network.cut(&[1]);
+    network.node(1).remove(id(2)).unwrap();
+    network.calm();
+    let node = network.node(1);
+    assert!(node.store.live() < 40);
+    let refused = (
+        node.count_keys().is_err(),
+        node.check_keys_reached().is_err(),
+    );
+    assert_eq!(refused, (true, true));
+
+    network.cut(&[]);
+    network.calm();
+    network.stop(2);
+    network.stop(3);
+    assert_eq!(network.node(1).count_keys(), Ok(40));
+    assert_eq!(network.node(1).check_writes_reached(), Ok(()));
+}
+
+#[test]
 fn a_node_that_reaches_no_owner_does_not_call_a_key_absent() {
     let changes: [fn(&mut Network); 3] = [
         |_| {},
