@@ -25,7 +25,8 @@ use crate::frame;
 
 /// The timeout for steps that normally take only a moment.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
-const WAIT: Wait = Wait::new(WAIT_TIME_MAX, Duration::from_millis(20));
+/// How such a step is repeated until it succeeds.
+pub const WAIT: Wait = Wait::new(WAIT_TIME_MAX, Duration::from_millis(20));
 
 /// The state of the network, which the proxies share. Nodes are given by index, which is the id
 /// less one.

@@ -4,6 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use anyhow::{Error, bail};
+use mesh::demo::cluster::WAIT;
+
 use super::{Cluster, PROGRAM, Process, comes_true, run, start, talk};
 
 /// Reads all that [`fill`] has written.
@@ -42,6 +45,20 @@ async fn fill() -> Cluster {
     cluster
 }
 
+/// Takes backups until one names just `away` nodes as missing, and returns its summary. On a loaded
+/// machine a running node may be suspected for a moment.
+async fn back_up(root: &Path, options: &str, file: &str, away: usize) -> String {
+    let attempt = async || {
+        let said = run(root, &format!("backup {options} --to {file}")).map_err(Error::msg)?;
+        if said.matches("it lacks any writes").count() != away {
+            fs::remove_file(root.join(file))?;
+            bail!("{said}");
+        }
+        Ok(said)
+    };
+    WAIT.retry(attempt).await.unwrap()
+}
+
 /// Restores a backup into a mesh of two nodes, and checks that it holds everything and works.
 async fn restore_and_check(root: &Path) {
     let said = run(root, "restore --dir new --id 1 --from backup").unwrap();
@@ -74,11 +91,10 @@ async fn restore_and_check(root: &Path) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_backup_of_the_whole_mesh_restores_into_a_new_one() {
     let (cluster, root) = (fill().await, tempfile::tempdir().unwrap());
-    let (root, backup) = (
-        root.path(),
-        format!("backup --member {} --to backup", cluster.address(1)),
-    );
-    assert!(run(root, &backup).unwrap().starts_with("backup has 6 keys"));
+    let (root, member) = (root.path(), format!("--member {}", cluster.address(1)));
+    let said = back_up(root, &member, "backup", 0).await;
+    assert!(said.starts_with("backup has 6 keys"), "{said}");
+    let backup = format!("backup {member} --to backup");
     assert!(run(root, &backup).unwrap_err().contains("is there already"));
     assert_eq!(fs::read_dir(root).unwrap().count(), 1);
     if let Some(to) = std::env::var_os("SPECIMENS") {
@@ -97,15 +113,13 @@ async fn a_backup_that_may_lack_writes_needs_the_flag_partial() {
             cluster.kill(away).await.unwrap();
             let is_noticed = |nodes: &str| nodes.matches("unreachable").count() == away;
             cluster.wait(0, &["MESH.NODES"], is_noticed).await.unwrap();
-            let backup = format!("backup --member {} --to {away}", cluster.address(0));
-            let said = if away > away_max {
-                let refusal = run(root.path(), &backup).unwrap_err();
+            let mut options = format!("--member {}", cluster.address(0));
+            if away > away_max {
+                let refusal = run(root.path(), &format!("backup {options} --to no")).unwrap_err();
                 assert!(refusal.contains("--partial"), "{refusal}");
-                run(root.path(), &format!("{backup} --partial")).unwrap()
-            } else {
-                run(root.path(), &backup).unwrap()
-            };
-            assert_eq!(said.matches("it lacks any writes").count(), away, "{said}");
+                options += " --partial";
+            }
+            back_up(root.path(), &options, &away.to_string(), away).await;
             assert_eq!(fs::read_dir(root.path()).unwrap().count(), away);
         }
     }

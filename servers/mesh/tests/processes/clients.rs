@@ -8,8 +8,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::ensure;
 use harness::certificates::Authority;
 use loopback::process::Signal;
+use mesh::demo::cluster::WAIT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -35,6 +37,17 @@ async fn exchange(cluster: &Cluster, bytes: &[u8]) -> String {
     String::from_utf8(reply).unwrap()
 }
 
+/// One step of a scan. It is repeated after `TRYAGAIN`, because on a loaded machine a running node
+/// may be suspected while it is asked.
+async fn scan_step(cluster: &Cluster, index: usize, words: &[&str]) -> String {
+    let step = async || {
+        let answer = cluster.ask(index, words).await.unwrap();
+        ensure!(!answer.starts_with("-TRYAGAIN"), "{answer}");
+        Ok(answer)
+    };
+    WAIT.retry(step).await.unwrap()
+}
+
 /// The keys of a whole scan, and the number of its steps.
 async fn scan(cluster: &Cluster, index: usize, options: &str) -> (Vec<String>, usize) {
     let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
@@ -42,7 +55,7 @@ async fn scan(cluster: &Cluster, index: usize, options: &str) -> (Vec<String>, u
         let words = ["SCAN", &cursor]
             .into_iter()
             .chain(options.split_whitespace());
-        let answer = cluster.ask(index, &Vec::from_iter(words)).await.unwrap();
+        let answer = scan_step(cluster, index, &Vec::from_iter(words)).await;
         let mut lines = answer.lines().map(String::from);
         cursor = lines.next().unwrap();
         assert!(cursor.parse::<u64>().is_ok(), "{answer}");
@@ -91,7 +104,8 @@ async fn a_restarted_node_got_no_answers_until_it_was_dialled() {
 
 #[tokio::test]
 async fn a_scan_returns_each_key_of_the_whole_mesh_once() {
-    let mut cluster = start(5).await;
+    // A node that was left out as slow could still list the deleted key.
+    let mut cluster = start_with(5, &["--peer-wait", "60000"]).await;
     let pairs = String::from_iter((0..300).map(|key| format!("k{key} v ")));
     let script =
         format!("MSET {pairs} gone v -> +OK\nDEL gone -> :1\nSADD set a -> :1\nINCR n -> :1");
@@ -117,14 +131,8 @@ async fn a_scan_returns_each_key_of_the_whole_mesh_once() {
         SCAN 0 COUNT 0 -> -ERR syntax error
         SCAN 0 MATCH -> -ERR syntax error";
     talk(&cluster, 0, refusals).await;
-    assert_eq!(
-        cluster
-            .ask(0, &["SCAN", "18446744073709551615"])
-            .await
-            .unwrap()
-            .trim(),
-        "0"
-    );
+    let last = scan_step(&cluster, 0, &["SCAN", "18446744073709551615"]).await;
+    assert_eq!(last.trim(), "0");
     for index in 0..5 {
         cluster
             .wait(index, &["INFO"], |it| it.contains("mesh_caught_up:1"))
