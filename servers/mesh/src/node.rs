@@ -282,6 +282,12 @@ impl<D: Directory> Node<D> {
             && !member.is_some_and(|member| member.is_suspected())
     }
 
+    /// How long a round trip to the most distant peer takes without load.
+    pub fn round_trip(&self) -> Duration {
+        let times = self.links.values().filter_map(|link| link.flush.round_trip);
+        times.max().unwrap_or_default()
+    }
+
     /// Whether this node has received the records that it lacked from its connected peers, and has
     /// at some time caught up with all current members.
     pub fn is_caught_up(&self) -> bool {

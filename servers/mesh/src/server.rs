@@ -45,6 +45,9 @@ const SEAL_DELAY: Duration = Duration::from_millis(10);
 const OVERLOAD_TIME: Duration = Duration::from_secs(3);
 /// Under overload, a node takes as many batches at a time as it answers in this time.
 const TURN_TIME_MAX: Duration = Duration::from_millis(250);
+/// The most round trips of a batch. A forwarded write takes one, and waits for three barriers, each
+/// of which may follow one that is in flight.
+const ROUND_TRIPS_MAX: u32 = 7;
 /// The first byte that a TLS client sends.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// How long a client may take to send that byte, and again to complete the handshake.
@@ -114,7 +117,8 @@ impl Server {
     /// overloaded.
     pub async fn admit(&self, arrived: Instant) -> Turn<'_> {
         loop {
-            if let Some(turn) = self.admission.admit(Instant::now()) {
+            if let Some(mut turn) = self.admission.admit(Instant::now()) {
+                turn.allow(Duration::from(self.node.borrow().round_trip()) * ROUND_TRIPS_MAX);
                 // There may be room for more.
                 self.offer_turn();
                 return turn;

@@ -49,6 +49,8 @@ pub struct Turn<'a> {
     admitted: Instant,
     /// The requests in flight at its admission, including this one.
     in_flight: u32,
+    /// How much longer than the target time it may take.
+    allowance: Duration,
 }
 
 impl Admission {
@@ -81,6 +83,7 @@ impl Admission {
             arrived: Some(arrived),
             admitted: now,
             in_flight: state.in_flight,
+            allowance: Duration::ZERO,
         })
     }
 
@@ -90,6 +93,12 @@ impl Admission {
 }
 
 impl Turn<'_> {
+    /// Allows for `time` that the request may need even at an idle server, such as round trips to
+    /// distant peers. A lower limit would not shorten it.
+    pub fn allow(&mut self, time: Duration) {
+        self.allowance = time;
+    }
+
     /// Ends the turn, and adjusts the limit to the time that it took.
     pub fn finish(mut self) {
         self.arrived = None;
@@ -97,7 +106,7 @@ impl Turn<'_> {
         let state = &mut *self.admission.state();
         if let Some(overload) = &mut state.overload {
             overload.delay_min = overload.delay_min.min(delay);
-            let target = self.admission.delay_max.max(2 * overload.delay_min);
+            let target = self.admission.delay_max.max(2 * overload.delay_min) + self.allowance;
             // By Little's law, this many requests in flight would take the target time.
             let fitting = f64::from(self.in_flight) * target.div_duration_f64(delay);
             let in_flight_max = &mut overload.in_flight_max;
@@ -158,5 +167,28 @@ mod tests {
         // A quick request shows that there is room for more.
         admission.admit(now).unwrap().finish();
         assert_eq!(count_admitted(), 2);
+    }
+
+    #[test]
+    fn time_that_is_allowed_for_does_not_lower_the_limit() {
+        let admission = Admission::new(DELAY_MAX);
+        let now = Instant::now();
+        for time in [now, now + 2 * DELAY_MAX] {
+            admission.state().handle_abandoned(time, DELAY_MAX);
+        }
+        admission.admit(now).unwrap().finish();
+
+        let delay = 100 * DELAY_MAX;
+        for (allowance, in_flight_max) in [(delay, 2), (Duration::ZERO, 1)] {
+            let mut turn = admission.admit(now).unwrap();
+            turn.admitted -= delay;
+            turn.allow(allowance);
+            turn.finish();
+            let state = admission.state();
+            assert_eq!(
+                state.overload.as_ref().unwrap().in_flight_max,
+                in_flight_max
+            );
+        }
     }
 }

@@ -66,6 +66,8 @@ pub(super) struct Flush {
     wanted: BTreeSet<Vec<u8>>,
     /// The peer's own latest barrier, while this node has not answered it.
     unanswered: Option<u64>,
+    /// The shortest time in which the peer has completed a barrier on this connection.
+    pub(super) round_trip: Option<Duration>,
     /// Whether a barrier timed out on the peer, and is still not complete.
     pub(super) is_stalled: bool,
     /// Whether the peer's first repair has ended, or has outlasted a barrier.
@@ -116,6 +118,10 @@ impl Barrier {
 
         let is_late = self.timeout > Duration::ZERO && self.waited > self.timeout;
         for (peer, link) in links.iter_mut() {
+            if self.issued > 0 && link.flush.complete == self.issued {
+                let shortest = link.flush.round_trip.get_or_insert(self.waited);
+                *shortest = self.waited.min(*shortest);
+            }
             if is_late && link.flush.is_awaited() {
                 link.flush.is_past_repair = true;
                 // A peer that has answered, and is late only with its repair, is not stalled.

@@ -60,6 +60,24 @@ fn a_write_is_acknowledged_without_a_copy_after_the_wait() {
 }
 
 #[test]
+fn the_round_trip_is_that_of_the_quickest_barrier() {
+    let mut network = Network::of(2);
+    network.sever(1, 2);
+    network.dial(1, 2);
+    for (millis, shortest) in [(80, 80), (30, 30), (90, 30)] {
+        let barrier = acknowledgement(&mut network, 1);
+        let delay = Duration::from_millis(millis);
+        network.elapsed = network.elapsed.saturating_add(delay);
+        while network.exchange() {}
+        assert!(network.node(1).barrier.has_passed(barrier));
+        assert_eq!(
+            network.node(1).round_trip(),
+            Duration::from_millis(shortest)
+        );
+    }
+}
+
+#[test]
 fn a_delta_that_does_not_fit_does_not_count_as_a_copy() {
     with_main_stack(|| {
         let mut network = Network::of(3);
