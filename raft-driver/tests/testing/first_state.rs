@@ -184,6 +184,15 @@ fn streamed_first_states_without_a_digest_are_not_compared() {
 }
 
 #[test]
+fn first_states_with_local_values_are_restored_and_not_compared() {
+    let local = Settings::new().without_comparison();
+    let mut cluster = Cluster::with_settings(3, local, 0, Sum);
+    assert_eq!(add(&mut cluster, 2, 10), Ok(12));
+    cluster.restart_as(2, |_| Sum(0));
+    assert_eq!(read(&mut cluster, 2), 12);
+}
+
+#[test]
 fn initial_members_that_differ_form_no_cluster_until_they_are_restarted_alike() {
     let mut cluster = Cluster::unstarted(3, Settings::new(), 0, |id| Sum(70 * (id % 3).min(1)));
     (1..=3).for_each(|id| cluster.restart(id));

@@ -259,7 +259,7 @@ impl Replica {
         let mut state = StateRebuilder {
             app: parts.app,
             format,
-            is_compared: format.is_comparable,
+            is_compared: format.is_comparable && settings.compares_states,
             read_back_bytes_max: settings.read_back_bytes_max,
             storage: storage.detach(),
             roster: Roster::default(),
