@@ -36,6 +36,9 @@ mod task {
     }
 
     impl Task {
+        /// The models do not depend on time.
+        pub(super) const fn note_duration(&mut self, _: std::time::Duration) {}
+
         pub(super) fn run(self) -> Self {
             match &self {
                 Task::Open() => {}
