@@ -8,7 +8,7 @@
 //!   said that it had no effect. A read has seen all that was acknowledged before it.
 //! - A group keeps its id unless it was destroyed, and no replica has stopped without a cause.
 //! - All members of a group agree in a comparison of their states. None stops for one, although in
-//!   every second run each restart upgrades its host to a release with another field.
+//!   most runs each restart upgrades its host to a release with another field.
 //! - No group loses its majority, although the operator empties and replaces all that it may.
 //! - No [health](super::truth) is better than is true, and in the end all are sound again.
 //! - Every placement is reached, all groups fall asleep, and nothing is left of removed replicas.
@@ -130,9 +130,7 @@ impl Run {
             seen: BTreeSet::new(),
             retiring: None,
             renews: seed % 3 == 2,
-            // Not with other first states. Between programs that write them differently those are
-            // only doubtful, so a member may get the log, and is then rightly stopped.
-            rolls_out: matches!(seed % 4, 1 | 2),
+            rolls_out: !seed.is_multiple_of(4),
             truth: Truth::new(frame_delay_max, flaw),
             coverage: BTreeMap::new(),
         }

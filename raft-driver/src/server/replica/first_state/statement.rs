@@ -41,9 +41,10 @@ pub(crate) struct Statement(Box<[u8]>);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
     Equal,
-    /// The other node has made no statement, or its program writes its state in another way.
+    /// The other node has made no statement.
     Unchecked,
-    /// The digests differ between two versions, or this node no longer knows its first state.
+    /// The digests differ between two versions, or between programs that write their states in
+    /// different ways. Or this node no longer knows its first state.
     Doubtful,
     Different,
 }
@@ -108,7 +109,6 @@ pub(crate) fn compare(
         Some(own) if own.version == other.version && own.shape.matches(&other.shape) => {
             Comparison::Different
         }
-        Some(own) if own.version == other.version => Comparison::Unchecked,
         Some(_) | None => Comparison::Doubtful,
     }
 }
