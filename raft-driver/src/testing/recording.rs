@@ -220,7 +220,7 @@ struct Replay<'a, S> {
 
 impl<S: StateMachine<Answer: PartialEq + Debug>> Replay<'_, S> {
     fn step(&mut self, step: &Step) -> Result<(), Finding> {
-        let command = codec::decode_foreign(&step.command, Writer::Earlier);
+        let command = codec::decode_command(&step.command, Writer::NotLater);
         let command = whole("command", command)?;
         let answer = apply(&mut self.state, command, &step.context(self.version));
         let answer = answer.map_err(|why| (DifferenceKind::Batch, why))?;

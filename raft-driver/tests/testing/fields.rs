@@ -149,14 +149,14 @@ where
     fn apply(&mut self, _: C, _: &Context) {}
 }
 
-/// Sends the commands from members of a later version, and returns why the old one has stopped.
-fn stop_at<Old>(accepted: &Value, refused: &Value) -> String
+/// Sends the commands from members of version `NEW`, and returns why the old one has stopped.
+fn stop_at<Old, const NEW: u8>(accepted: &Value, refused: &Value) -> String
 where
     Old: Clone + Serialize + DeserializeOwned + Send + 'static,
 {
     let mut cluster = Cluster::new(3, |_| Decoding::<Old>(PhantomData));
-    (1..=2).for_each(|id| cluster.restart_as(id, |_| Decoding::<Value, 1>(PhantomData)));
-    let node = cluster.handle_as::<Decoding<Value, 1>>(1);
+    (1..=2).for_each(|id| cluster.restart_as(id, |_| Decoding::<Value, NEW>(PhantomData)));
+    let node = cluster.handle_as::<Decoding<Value, NEW>>(1);
     cluster.block_on(node.execute(accepted)).unwrap();
     cluster.assert_no_alarm();
     for call in [node.execute(accepted), node.execute(refused)] {
@@ -176,12 +176,12 @@ fn a_member_stops_at_a_new_command_that_it_would_read_as_other() {
         Other,
     }
 
-    let text = stop_at::<Old>(&json!("Open"), &json!("Close"));
+    let text = stop_at::<Old, 1>(&json!("Open"), &json!("Close"));
     assert_says(text, "would ignore an unknown variant of `Old`");
 }
 
 #[test]
-fn a_member_stops_at_a_new_field_of_a_tagged_command() {
+fn a_member_stops_at_a_new_field_of_a_tagged_command_also_without_a_new_version() {
     #[derive(Clone, Serialize, Deserialize)]
     #[serde(tag = "type")]
     enum Old {
@@ -189,8 +189,10 @@ fn a_member_stops_at_a_new_field_of_a_tagged_command() {
     }
 
     let pay = |is_dry_run| json!({"type": "Pay", "cents": 1, "is_dry_run": is_dry_run});
-    let text = stop_at::<Old>(&pay(false), &pay(true));
-    assert_says(text, "would ignore the field `is_dry_run`");
+    for stop_at in [stop_at::<Old, 0>, stop_at::<Old, 1>] {
+        let text = stop_at(&pay(false), &pay(true));
+        assert_says(text, "would ignore the field `is_dry_run`");
+    }
 }
 
 #[test]

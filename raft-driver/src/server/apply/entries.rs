@@ -9,7 +9,6 @@
 //! skips internal entries and duplicates, and yields the commands to the state machine.
 
 use std::any::Any;
-use std::cmp::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use raft_core::adapter::split_command;
@@ -133,12 +132,12 @@ impl<'a> Run<'a, '_> {
                 continue;
             }
 
-            let command = match envelope.version.cmp(&S::VERSION) {
-                Ordering::Equal => codec::decode(bytes),
-                Ordering::Less => codec::decode_foreign(bytes, Writer::Earlier),
-                Ordering::Greater => codec::decode_foreign(bytes, Writer::Later),
+            let writer = if envelope.version > S::VERSION {
+                Writer::Later
+            } else {
+                Writer::NotLater
             };
-            let command = command.map_err(|error| {
+            let command = codec::decode_command(bytes, writer).map_err(|error| {
                 Stop::State(format!(
                     "the command at index {index}, written by version {} of the state machine, \
                      cannot be read by this version {} ({error}); restart the node with a program \
@@ -196,7 +195,7 @@ impl<'a> Run<'a, '_> {
             && u64::from(term.value()) == context.term
             && let Some(bytes) = envelope::command_at(payload, S::VERSION, clocks)
             && !self.entries.is_cancelled()
-            && let Ok(command) = codec::decode(bytes)
+            && let Ok(command) = codec::decode_command(bytes, Writer::NotLater)
         {
             encoded = rest;
             context.index += 1;

@@ -171,34 +171,60 @@ fn decode_whole<T: DeserializeOwned>(bytes: &[u8], findings: &Findings) -> io::R
     }
 }
 
-/// Decodes a stored command or answer. It fails if the type [ignores](Ignored) a part of it.
+/// Decodes a stored value. It fails if the type [ignores](Ignored) a part of it.
 #[inline]
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     decode_whole(bytes, &Findings::default())
 }
 
-/// Like [`decode`], for a command of another version of the program. It also finds what tagged,
-/// untagged and flattened types ignore, for which it encodes such a command again.
-#[cold]
-pub(crate) fn decode_foreign<T: Serialize + DeserializeOwned>(
+/// Like [`decode`], and it also finds what tagged, untagged and flattened types ignore.
+#[inline]
+pub(crate) fn decode_command<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
     writer: Writer,
 ) -> io::Result<T> {
     let findings = Findings::default();
-    let value = decode_whole(bytes, &findings)?;
-    let encoded = |value: &T| {
-        let mut again = Vec::new();
-        encode(value, &mut again).ok().map(|()| again)
-    };
-    let recode = |edited: &[u8]| encoded(&decode(edited).ok()?);
-    if findings.is_ambiguous.get()
-        && let Some(again) = encoded(&value)
-        && let Some(field) =
-            hidden::ignored(any::type_name::<T>(), (bytes, &again), writer, &recode)
-    {
-        return Err(ignores(field));
+    let command = decode_whole(bytes, &findings)?;
+    if findings.has_untyped_text.get() {
+        check_hidden(&command, bytes, writer)?;
     }
-    Ok(value)
+    Ok(command)
+}
+
+/// Fails if the type of a `command` has ignored a [`hidden`] part of its `bytes`.
+#[inline(never)]
+fn check_hidden<T: Serialize + DeserializeOwned>(
+    command: &T,
+    bytes: &[u8],
+    writer: Writer,
+) -> io::Result<()> {
+    let encoded = |command: &T, mode| {
+        let mut again = Vec::with_capacity(bytes.len());
+        write_command(command, mode, &mut again).ok()?;
+        Some(again)
+    };
+    // The search is slow, and most commands give the same bytes again in one of their encodings.
+    let is_alike = |again: &Vec<u8>| hidden::is_alike(bytes, again);
+    if encoded(command, BytesMode::ForceIterables).is_some_and(|again| is_alike(&again)) {
+        return Ok(());
+    }
+    let Some(again) = encoded(command, BytesMode::Normal).filter(|again| !is_alike(again)) else {
+        return Ok(());
+    };
+
+    let recode = |edited: &[u8]| encoded(&decode(edited).ok()?, BytesMode::Normal);
+    let field = hidden::ignored(any::type_name::<T>(), (bytes, &again), writer, &recode);
+    field.map_or(Ok(()), |field| Err(ignores(field)))
+}
+
+#[inline]
+fn write_command(
+    command: &impl Serialize,
+    mode: BytesMode,
+    out: &mut Vec<u8>,
+) -> Result<(), rmp_serde::encode::Error> {
+    let into = rmp_serde::Serializer::new(out).with_struct_map();
+    command.serialize(&mut into.with_bytes(mode))
 }
 
 /// Decodes what was just encoded of a value, and fails unless that gives the same value.
@@ -257,8 +283,7 @@ pub(crate) fn encode_command<T: Serialize + DeserializeOwned>(
     let mut mode = BytesMode::ForceIterables;
     loop {
         let findings = Findings::of_new_command();
-        let into = rmp_serde::Serializer::new(&mut *out).with_struct_map();
-        let written = command.serialize(&mut into.with_bytes(mode));
+        let written = write_command(command, mode, out);
         let bytes = out.get(start..).unwrap_or_default();
         let decoded = match written {
             Ok(()) if bytes.len() <= bytes_max => read_back(command, bytes, &findings),
@@ -266,6 +291,10 @@ pub(crate) fn encode_command<T: Serialize + DeserializeOwned>(
             Err(error) => Err(invalid(error)),
         };
         if mode == BytesMode::Normal || (decoded.is_ok() && !findings.has_untyped_bytes.get()) {
+            // Every member would stop at a command that fails this check.
+            if let (Ok(decoded), true) = (&decoded, findings.has_untyped_text.get()) {
+                check_hidden(decoded, bytes, Writer::NotLater)?;
+            }
             return decoded;
         }
         out.truncate(start);

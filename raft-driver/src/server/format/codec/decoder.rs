@@ -43,6 +43,9 @@ pub(super) struct Findings {
     limits_depth: bool,
     /// Whether a byte string has reached a type that had not asked for bytes or text.
     pub(super) has_untyped_bytes: Cell<bool>,
+    /// Whether a text has reached a type that had not asked for one, other than as a struct's key.
+    /// That is how the keys of tagged, untagged and flattened types pass.
+    pub(super) has_untyped_text: Cell<bool>,
     /// The key that was read last, if its struct has no such field.
     unknown: Cell<Option<Box<Field>>>,
 }
@@ -130,6 +133,8 @@ impl<'a> Scope<'a> {
             }
             let unknown = known.is_none().then(|| Box::new(Field::new(name, text)));
             self.findings.unknown.set(unknown);
+        } else {
+            self.findings.has_untyped_text.set(true);
         }
     }
 

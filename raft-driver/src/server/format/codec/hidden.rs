@@ -28,7 +28,7 @@ pub(super) type Recode<'a> = &'a dyn Fn(&[u8]) -> Option<Vec<u8>>;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Writer {
     /// It may have used a variant that this program drops on purpose.
-    Earlier,
+    NotLater,
     Later,
 }
 
@@ -40,6 +40,8 @@ struct Entry {
     count: u32,
     key: Range<usize>,
     value: Range<usize>,
+    /// Whether any part of the value is not nil, false, zero or empty.
+    has_data: bool,
 }
 
 impl Entry {
@@ -76,12 +78,11 @@ fn slice(bytes: &[u8], range: Range<usize>) -> &[u8] {
 struct Walk<'a> {
     bytes: &'a [u8],
     rest: &'a [u8],
-    /// The entries whose value has any data.
     entries: Vec<Entry>,
 }
 
 impl<'a> Walk<'a> {
-    /// The entries with data in an encoded value, each before those that it contains.
+    /// The entries in an encoded value, each before those that it contains.
     fn entries(bytes: &'a [u8]) -> Option<Vec<Entry>> {
         let mut walk = Walk {
             bytes,
@@ -129,14 +130,13 @@ impl<'a> Walk<'a> {
         self.value()?;
         let middle = self.position();
         let has_data = self.value()?;
-        if has_data {
-            self.entries.push(Entry {
-                header,
-                count,
-                key: start..middle,
-                value: middle..self.position(),
-            });
-        }
+        self.entries.push(Entry {
+            header,
+            count,
+            key: start..middle,
+            value: middle..self.position(),
+            has_data,
+        });
         Some(has_data)
     }
 }
@@ -165,6 +165,11 @@ fn histogram(bytes: &[u8]) -> [usize; 256] {
     counts
 }
 
+/// Whether two encoded values have the same bytes, in any order.
+pub(super) fn is_alike(one: &[u8], other: &[u8]) -> bool {
+    one.len() == other.len() && (one == other || histogram(one) == histogram(other))
+}
+
 fn text_in(bytes: &[u8]) -> Option<&str> {
     // rmp-serde would also take a byte string for text.
     let is_text = matches!(bytes.first(), Some(0xa0..=0xbf | 0xd9..=0xdb));
@@ -179,19 +184,15 @@ pub(super) fn ignored(
     writer: Writer,
     recode: Recode<'_>,
 ) -> Option<Field> {
-    if stored == again {
-        return None;
-    }
     let (entries, kept) = (Walk::entries(stored)?, Walk::entries(again)?);
     let keys = census(stored, &entries, |entry| entry.key.clone());
     let kept_keys = census(again, &kept, |entry| entry.key.clone());
     let kept_entries = census(again, &kept, Entry::whole);
 
-    let expected = histogram(again);
-    let is_same = |edited: Vec<u8>| recode(&edited).is_some_and(|it| histogram(&it) == expected);
+    let is_same = |edited: Vec<u8>| recode(&edited).is_some_and(|it| is_alike(&it, again));
     let mut suspects = 0;
     let mut cleared_until = 0;
-    for entry in &entries {
+    for entry in entries.iter().filter(|entry| entry.has_data) {
         let key = slice(stored, entry.key.clone());
         let Some(name) = text_in(key).filter(|_| entry.key.start >= cleared_until) else {
             continue;

@@ -139,14 +139,14 @@ fn the_tag_of_a_struct_is_not_reported() {
     assert!(ignored::<Tagged>(&json!({"type": "Other", "number": 1})).is_some());
 }
 
-/// What `T` ignores in a command of another version.
+/// What `T` ignores in a stored command.
 fn hidden<T: Serialize + DeserializeOwned>(value: &Value, writer: Writer) -> Option<String> {
-    let field = ignored_in(decode_foreign::<T>(&encoded(value), writer))?;
+    let field = ignored_in(decode_command::<T>(&encoded(value), writer))?;
     Some(field.split(" of ").next().unwrap().into())
 }
 
 #[test]
-fn a_field_that_a_tagged_untagged_or_flattened_type_ignores_is_found_in_a_foreign_command() {
+fn a_field_that_a_tagged_untagged_or_flattened_type_ignores_is_found_in_a_command() {
     #[derive(Serialize, Deserialize)]
     struct Kept {
         kept: u8,
@@ -173,7 +173,7 @@ fn a_field_that_a_tagged_untagged_or_flattened_type_ignores_is_found_in_a_foreig
 
     for (added, expected) in [(0, None), (1, Some("the field `added`".to_owned()))] {
         let value = json!({"type": "A", "kept": 1, "added": added});
-        for writer in [Writer::Earlier, Writer::Later] {
+        for writer in [Writer::NotLater, Writer::Later] {
             assert_eq!(hidden::<Tagged>(&value, writer), expected);
             assert_eq!(hidden::<Untagged>(&value, writer), expected);
             assert_eq!(hidden::<Flattened>(&value, writer), expected);
@@ -187,7 +187,31 @@ fn a_field_that_a_tagged_untagged_or_flattened_type_ignores_is_found_in_a_foreig
 }
 
 #[test]
-fn a_foreign_command_is_accepted_if_a_tagged_type_reads_it_or_drops_a_part_on_purpose() {
+fn a_hidden_field_is_found_also_if_all_that_is_read_around_it_is_empty() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Options {
+        force: bool,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Delete {
+            #[serde(default)]
+            options: Options,
+        },
+    }
+
+    for (dry_run, expected) in [(false, None), (true, Some("the field `dry_run`"))] {
+        let value = json!({"type": "Delete", "options": {"force": false, "dry_run": dry_run}});
+        for writer in [Writer::NotLater, Writer::Later] {
+            assert_eq!(hidden::<Tagged>(&value, writer).as_deref(), expected);
+        }
+    }
+}
+
+#[test]
+fn a_command_is_accepted_if_a_tagged_type_reads_it_or_drops_a_part_on_purpose() {
     fn is_five(number: &u8) -> bool {
         *number == 5
     }
@@ -223,7 +247,7 @@ fn a_foreign_command_is_accepted_if_a_tagged_type_reads_it_or_drops_a_part_on_pu
         "type": "Earlier", "earlier": 1, "retired": {"a": "b"}, "five": 5, "names": names,
         "converted": {"text": "a"},
     });
-    assert_eq!(hidden::<Tagged>(&value, Writer::Earlier), None);
+    assert_eq!(hidden::<Tagged>(&value, Writer::NotLater), None);
     assert_eq!(hidden::<Tagged>(&value, Writer::Later), None);
 }
 
@@ -321,7 +345,7 @@ fn a_variant_that_an_internally_tagged_enum_reads_as_other_is_found_in_a_later_c
         None
     );
     assert_eq!(
-        hidden::<Tagged>(&json!({"type": "Retired"}), Writer::Earlier),
+        hidden::<Tagged>(&json!({"type": "Retired"}), Writer::NotLater),
         None
     );
 }
@@ -369,7 +393,7 @@ fn bytes_that_are_longer_than_an_array_are_not_cut_off() {
 }
 
 #[test]
-fn bytes_that_a_flattened_option_would_drop_are_found_in_a_foreign_command() {
+fn bytes_that_a_flattened_option_would_drop_are_found_in_a_command() {
     #[derive(Serialize, Deserialize)]
     struct Upload {
         bytes: Vec<u8>,
@@ -383,7 +407,7 @@ fn bytes_that_a_flattened_option_would_drop_are_found_in_a_foreign_command() {
 
     let mut stored = Vec::new();
     encode_command(&Upload { bytes: vec![1, 2] }, usize::MAX, &mut stored).unwrap();
-    assert!(ignored_in(decode_foreign::<Flattened>(&stored, Writer::Earlier)).is_some());
+    assert!(ignored_in(decode_command::<Flattened>(&stored, Writer::NotLater)).is_some());
 }
 
 #[test]
@@ -486,6 +510,34 @@ fn an_untagged_variant_that_is_read_as_another_is_refused() {
     );
     assert_changes(Untagged::Large(1), "a value");
     assert_changes(Untagged::Set { key: 1, value: 0 }, "the field `value`");
+}
+
+#[test]
+fn a_command_at_which_the_members_would_stop_is_refused_although_it_keeps_its_shape() {
+    #[derive(Serialize, Deserialize)]
+    struct Nothing {}
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        Take {
+            #[serde(default)]
+            taken: u8,
+            #[serde(flatten)]
+            rest: Nothing,
+        },
+        Give {
+            given: u8,
+            #[serde(flatten)]
+            rest: Nothing,
+        },
+    }
+
+    let rest = Nothing {};
+    let command = Untagged::Give { given: 1, rest };
+    assert!(decode_command::<Untagged>(&encoded(&command), Writer::NotLater).is_err());
+    let refusal = ignored_in(encode_command(&command, usize::MAX, &mut Vec::new()));
+    assert!(refusal.unwrap().starts_with("the field `given`"));
 }
 
 #[test]
