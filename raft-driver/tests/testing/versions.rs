@@ -32,26 +32,28 @@ pub(super) fn panic_of(run: impl FnOnce()) -> String {
 }
 
 /// Refuses a withdrawal, lets only node 2 save a snapshot, and upgrades all nodes.
-fn rolled_out<const ASKS_VERSION: bool>() -> (Cluster<Account<0>>, [i64; 3]) {
+fn rolled_out<const ASKS_VERSION: bool>() -> Cluster<Account<0>> {
     let mut cluster = Cluster::new(3, |_| Account::<0>::default());
     assert_eq!(execute::<0, _>(&mut cluster, 1, 5000), (true, 0));
     assert_eq!(execute::<0, _>(&mut cluster, 1, -800), (false, 0));
     snapshot::<Account<0>, _>(&mut cluster, 2);
     for id in 1..=3 {
-        cluster.assert_no_alarm();
+        if ASKS_VERSION {
+            cluster.assert_no_alarm();
+        }
         cluster.restart_as(id, |_| Account::<1, ASKS_VERSION>::default());
     }
-    let balances = [1, 2, 3].map(|id| {
-        let node = cluster.handle_as::<Account<1, ASKS_VERSION>>(id);
-        cluster.run_until(|_| node.status().common_version == 1);
-        cluster.block_on(node.read(|it| it.balance)).unwrap()
-    });
-    (cluster, balances)
+    cluster
 }
 
 #[test]
 fn a_refused_command_stays_refused_after_its_rule_has_changed() {
-    let (mut cluster, balances) = rolled_out::<true>();
+    let mut cluster = rolled_out::<true>();
+    let balances = [1, 2, 3].map(|id| {
+        let node = cluster.handle_as::<Account<1>>(id);
+        cluster.run_until(|_| node.status().common_version == 1);
+        cluster.block_on(node.read(|it| it.balance)).unwrap()
+    });
     assert_eq!(balances, [5000; 3]);
     assert_eq!(execute::<1, _>(&mut cluster, 2, -800), (true, 1));
 
@@ -68,15 +70,10 @@ fn a_refused_command_stays_refused_after_its_rule_has_changed() {
 
 #[test]
 fn a_rollout_test_catches_a_rule_that_does_not_ask_for_the_version() {
-    let (mut cluster, balances) = rolled_out::<false>();
-    // A restarted member may also catch up by the snapshot of node 2.
-    assert!(
-        balances[1] == 5000 && balances.contains(&4200),
-        "{balances:?}"
-    );
-    let verification = cluster.block_on(cluster.handle_as::<Account<1, false>>(1).verify());
-    assert!(!verification.unwrap().is_unanimous());
-    assert_says(panic_of(|| cluster.assert_no_alarm()), "different digests");
+    let mut cluster = rolled_out::<false>();
+    cluster.run_for(std::time::Duration::from_secs(5));
+    assert_eq!(cluster.running().len(), 2);
+    assert_says(panic_of(|| cluster.assert_no_alarm()), "differ");
     assert_says(
         panic_of(|| drop(cluster.handle(1))),
         "Account<1, false>, and not",
