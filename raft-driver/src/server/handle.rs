@@ -323,8 +323,9 @@ impl<S: StateMachine> Handle<S> {
     /// members also do that [by themselves](StateMachine::DIGEST), after a start and after commands.
     ///
     /// Each member freezes its state and hashes all of it, and one that differs from a majority of
-    /// the voters stops. Without `DIGEST`, this call also reports sequences that differ only in their
-    /// order, as equal `HashSet`s may. That stops no member, and nor does a streamed snapshot.
+    /// the voters stops. Without `DIGEST`, this call also reports sequences that differ only in
+    /// their order, as equal `HashSet`s may. That stops no member, and nor does a streamed
+    /// snapshot.
     ///
     /// The call waits for the members that are ready, and for the snapshots that they are saving.
     /// Its deadline holds only until this node's state is frozen, or has to wait for a snapshot. See
