@@ -2,7 +2,7 @@
 //!
 //! One mechanism serves members that lag, members that missed a stop, and new members: the node
 //! asks a peer for the entries that the peer has applied. If the peer no longer has them, it sends
-//! a snapshot first, in chunks.
+//! a snapshot first, in chunks. This file has the sender's side, and `fetch.rs` the receiver's.
 //!
 //! Two rules let a transfer end while writes go on. The sender keeps the snapshot that it began
 //! with, even after it has stored a newer one. And it keeps as many bytes of entries as a snapshot
@@ -50,16 +50,6 @@ pub(crate) enum Reply {
         bytes: Vec<u8>,
         is_last: bool,
     },
-}
-
-/// The receiver's side of a transfer.
-pub(crate) struct Fetch {
-    pub(crate) source: Identity,
-    /// The request that awaits its reply.
-    pub(crate) request: Request,
-    pub(crate) retries: u32,
-    /// The chunks so far.
-    pub(crate) snapshot: Vec<u8>,
 }
 
 /// The sender's side: the latest stored snapshot, and the most recently applied entries.

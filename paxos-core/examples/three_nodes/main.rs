@@ -6,6 +6,7 @@
 
 pub(crate) mod catch_up;
 pub(crate) mod cluster;
+mod fetch;
 pub(crate) mod interface;
 pub(crate) mod node;
 pub(crate) mod state;

@@ -14,7 +14,8 @@ use paxos_core::quorum::systems::{Sizes, Threshold};
 use paxos_core::quorum::{Member, MemberSet};
 use paxos_core::{Ballot, Config, Epoch};
 
-use super::catch_up::{Fetch, History, Reply, Request, Snapshot};
+use super::catch_up::{History, Snapshot};
+use super::fetch::{Fetch, Fetched};
 use super::interface::{Event, Id, Output, Packet, Refusal, Storage};
 use super::state::{Decision, Identity, Result, State, StateMachine, Value, encode};
 
@@ -25,8 +26,6 @@ pub(crate) const WINDOW: usize = 1_024;
 pub(crate) const PACKET_BYTES: usize = 1_400;
 /// The timeout of `Multi`, and the time between two statuses. The other timeouts are multiples.
 const TIMEOUT: Duration = Duration::from_millis(50);
-/// After this many timeouts without a reply, a node looks for another source.
-const RETRIES_MAX: u32 = 10;
 /// A node that has sent no status for this long counts as down.
 pub(crate) const SILENCE_MAX: Duration = TIMEOUT.saturating_mul(10);
 /// How long a leader refuses commands while it hands over.
@@ -302,7 +301,7 @@ impl<S: StateMachine> Node<S> {
                     window_start > self.state.applied && leader.is_none_or(|it| it == from);
                 let is_behind = epoch > self.epoch.number() || is_compacted;
                 if is_behind && self.fetch.is_none() {
-                    self.request_entries(from);
+                    self.request(Fetch::new(from, self.state.applied));
                 }
                 // The last leader campaigns as soon as another member has entered the new epoch.
                 // That is sooner than an election would begin.
@@ -319,10 +318,9 @@ impl<S: StateMachine> Node<S> {
                 self.outbox.push((from, Packet::Reply(request, reply)));
             }
             Packet::Reply(request, reply) => {
-                let is_awaited =
-                    |fetch: &mut Fetch| fetch.source == from && fetch.request == request;
-                if let Some(fetch) = self.fetch.take_if(is_awaited) {
-                    self.handle_reply(disk, fetch, reply)?;
+                if let Some(fetch) = self.fetch.take_if(|it| it.awaits(from, request)) {
+                    let fetched = fetch.handle_reply(reply, self.state.applied);
+                    self.handle_fetched(disk, from, fetched)?;
                     self.checkpoint(disk, now)?;
                 }
             }
@@ -351,7 +349,9 @@ impl<S: StateMachine> Node<S> {
             self.history
                 .retain_transfers(|it| self.heard.contains_key(it));
             self.send_status();
-            self.retry_request();
+            if let Some(fetch) = self.fetch.take().and_then(Fetch::retry) {
+                self.request(fetch);
+            }
         }
         self.is_cut_off =
             self.log.is_some() && now >= self.grace_until && !self.hears_majority(&self.members);
@@ -543,33 +543,19 @@ impl<S: StateMachine> Node<S> {
         }
     }
 
-    fn request_entries(&mut self, source: Identity) {
-        let first = self.state.applied;
-        self.request(source, Request::Entries { first }, Vec::new());
+    fn request(&mut self, fetch: Fetch) {
+        self.outbox.push(fetch.packet());
+        self.fetch = Some(fetch);
     }
 
-    fn request(&mut self, source: Identity, request: Request, snapshot: Vec<u8>) {
-        self.outbox.push((source, Packet::Request(request)));
-        self.fetch = Some(Fetch {
-            source,
-            request,
-            retries: 0,
-            snapshot,
-        });
-    }
-
-    fn retry_request(&mut self) {
-        self.fetch.take_if(|fetch| fetch.retries == RETRIES_MAX);
-        if let Some(fetch) = &mut self.fetch {
-            fetch.retries += 1;
-            self.outbox
-                .push((fetch.source, Packet::Request(fetch.request)));
-        }
-    }
-
-    fn handle_reply(&mut self, disk: &mut impl Storage, mut fetch: Fetch, reply: Reply) -> Result {
-        match reply {
-            Reply::Entries {
+    fn handle_fetched(
+        &mut self,
+        disk: &mut impl Storage,
+        source: Identity,
+        fetched: Fetched,
+    ) -> Result {
+        match fetched {
+            Fetched::Entries {
                 first,
                 entries,
                 is_last,
@@ -578,29 +564,16 @@ impl<S: StateMachine> Node<S> {
                     self.apply(slot, entry)?;
                 }
                 if !is_last {
-                    self.request_entries(fetch.source);
+                    self.request(Fetch::new(source, self.state.applied));
                 }
             }
-            // The log has overtaken this snapshot.
-            Reply::Chunk { end, .. } if end <= self.state.applied => {}
-            Reply::Chunk {
-                end,
-                offset,
-                bytes,
-                is_last,
-            } => {
-                // The offset is the requested one, or 0 if the source begins another snapshot.
-                fetch.snapshot.truncate(offset);
-                fetch.snapshot.extend(bytes);
-                if is_last {
-                    (self.state, self.history) = load(&fetch.snapshot)?;
-                    disk.replace_snapshot(&fetch.snapshot)?;
-                    self.request_entries(fetch.source);
-                } else {
-                    let offset = fetch.snapshot.len();
-                    self.request(fetch.source, Request::Chunk { end, offset }, fetch.snapshot);
-                }
+            Fetched::Chunk(next) => self.request(next),
+            Fetched::Snapshot(bytes) => {
+                (self.state, self.history) = load(&bytes)?;
+                disk.replace_snapshot(&bytes)?;
+                self.request(Fetch::new(source, self.state.applied));
             }
+            Fetched::Overtaken => {}
         }
         Ok(())
     }

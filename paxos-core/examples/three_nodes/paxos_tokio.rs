@@ -4,6 +4,7 @@
 //! with the modules below, and replace `Map` and `execute`.
 
 mod catch_up;
+mod fetch;
 pub(crate) mod interface;
 mod node;
 pub(crate) mod state;

@@ -487,6 +487,7 @@ fn a_busy_member_stops_with_its_last_handle_and_starts_again() {
 #[test]
 fn every_other_timeout_follows_the_constant_that_users_raise() {
     let source = concat!(
+        include_str!("../../examples/three_nodes/fetch.rs"),
         include_str!("../../examples/three_nodes/node.rs"),
         include_str!("../../examples/three_nodes/udp.rs"),
     );
