@@ -123,15 +123,20 @@ fn each_invariant_has_a_test_of_that_name() {
 fn commands_for_the_fuzzer_leave_the_committed_corpus_alone() {
     for path in ["docs/fuzzing.md", "fuzz/src/lib.rs"] {
         let document = read(path);
-        let commands = document.lines().filter(|line| line.contains("fuzz run "));
-        // The target `events` is in a project of the user's own.
-        let commands: Vec<&str> = commands.filter(|it| !it.contains(" events ")).collect();
-        assert!(!commands.is_empty(), "{path}");
-        for command in commands {
-            let (_, arguments) = command.split_once("fuzz run ").expect("it is there");
-            let first = arguments.split(' ').nth(1).unwrap_or_default();
-            assert!(first.starts_with("fuzz/corpus-work/"), "{path}: {command}");
+        let mut checked = 0;
+        for (_, arguments) in document.lines().filter_map(|it| it.split_once("fuzz run ")) {
+            // A target in a project of the user's own has no committed corpus.
+            let mut words = arguments.split(' ');
+            if words.any(|word| place(&format!("fuzz/fuzz_targets/{word}.rs")).exists()) {
+                let first = words.next().unwrap_or_default();
+                assert!(
+                    first.starts_with("fuzz/corpus-work/"),
+                    "{path}: {arguments}"
+                );
+                checked += 1;
+            }
         }
+        assert!(checked > 0, "{path}");
     }
     assert!(read(".gitignore").contains("/fuzz/corpus-work\n"));
 }
