@@ -313,6 +313,7 @@ impl World {
     #[doc(hidden)]
     pub fn betray(&mut self, traitor: Traitor) {
         self.traitor = Some(traitor);
+        self.oracles.has_traitor = true;
     }
 
     /// The Byzantine host, if any.

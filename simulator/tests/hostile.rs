@@ -4,6 +4,7 @@ use raft_core::{LogIndex, Term};
 use simulator::hostile::traitor::{self, Traitor};
 use simulator::hostile::{Manner, Rule, Sabotage, Stage, opening, shrink};
 use simulator::world::Progress;
+use simulator::world::trace::Verbosity;
 use simulator::{Bench, Options, Oracle, Violation, World};
 
 #[slow]
@@ -127,4 +128,18 @@ fn a_traitor_breaks_agreement_and_no_rule_of_a_single_node() {
 #[test]
 fn a_leader_is_not_blamed_for_the_false_acknowledgement_of_a_witness() {
     assert_eq!(betrayed(traitor::bench(), 2274..2275), None);
+}
+
+#[test]
+fn member_may_stop_for_amnesia_in_a_world_with_a_traitor() {
+    let options = Options {
+        bench: traitor::bench(),
+        verbosity: Verbosity::Last(100_000),
+        ..Options::default()
+    };
+    let mut world = World::new(111, options).unwrap();
+    world.betray(Traitor::new(111, world.swarm().hosts));
+    assert_eq!(world.run_to_end(), Ok(()));
+    let mut lines = world.trace().lines();
+    assert!(lines.any(|line| line.contains("Faulted(Amnesia)")));
 }

@@ -3,8 +3,9 @@
 //! Its Raft node is correct, so it keeps up with the cluster. Its messages get the small mutations
 //! that are most effective `[Winter23]`: a value off by one, a stale value, two values swapped, a
 //! boundary value, a replayed frame, or a frame sent to another node. The other hosts must not
-//! panic, stop or violate a local invariant; [`bench()`] lists those. Agreement may be lost, as in
-//! any crash-fault protocol, and is not checked.
+//! panic or violate a local invariant; [`bench()`] lists those. They may stop only with
+//! `Fault::Amnesia`, because the lies can make a leader's statement of acknowledged entries false.
+//! Agreement may be lost, as in any crash-fault protocol, and is not checked.
 
 use raft_core::message::{Ack, Append, Body, Chunk, ChunkData, Round};
 use raft_core::{Entries, EntryId, LogIndex, Message, Snapshot, Term, wire};

@@ -37,7 +37,7 @@ impl Oracles {
         let cause = self.commit_rule.take(host);
         if shadow.until_whole > 0 && shadow.view.is_of(raft) {
             shadow.until_whole -= 1;
-            let found = invariants::check(raft, false);
+            let found = invariants::check(raft, false, self.has_traitor);
             return self.court.judge(Oracle::Invariants, found);
         }
         self.follow(host, hosts, cause, stats)
@@ -66,8 +66,8 @@ impl Oracles {
         } else {
             shadow.until_whole - 1
         };
-        self.court
-            .judge(Oracle::Invariants, invariants::check(raft, is_due))?;
+        let found = invariants::check(raft, is_due, self.has_traitor);
+        self.court.judge(Oracle::Invariants, found)?;
         if after == before {
             return Ok(());
         }

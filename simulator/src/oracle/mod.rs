@@ -101,6 +101,8 @@ copies_in_place!(Shadow {
 #[derive(Debug)]
 pub(crate) struct Oracles {
     court: Court,
+    /// Whether one host is Byzantine.
+    pub(crate) has_traitor: bool,
     /// The hosts that were added as witnesses, a role that they keep in all incarnations.
     witnesses: u64,
     shadows: [Shadow; HOSTS_MAX],
@@ -132,6 +134,7 @@ pub(crate) struct Oracles {
 
 copies_in_place!(Oracles {
     court,
+    has_traitor,
     witnesses,
     shadows,
     ledger,
@@ -161,6 +164,7 @@ impl Oracles {
     pub(crate) fn new(bench: Bench) -> Self {
         Oracles {
             court: Court::new(bench),
+            has_traitor: false,
             witnesses: 0,
             shadows: Default::default(),
             ledger: Ledger::default(),
@@ -189,6 +193,7 @@ impl Oracles {
     /// Forgets everything; buffers stay.
     pub(crate) fn reset(&mut self, bench: Bench) {
         self.court = Court::new(bench);
+        self.has_traitor = false;
         self.witnesses = 0;
         for shadow in &mut self.shadows {
             (shadow.view, shadow.members) = Default::default();

@@ -2,16 +2,14 @@
 //!
 //! Its messages are not part of the first wire version, and scenarios have no syntax for them. They
 //! therefore arrive instantly on any working link, or on any link in runs with fast failover. Only
-//! runs with `sizes` have them. The tests of `raft-core` cover their loss.
+//! runs with `sizes` have them. The tests of `raft-core` cover their loss. A leader's statement of
+//! acknowledged entries travels in the same way.
 
 use clocks::Instant;
 use raft_core::Ready;
 
 use crate::world::World;
 use crate::world::host::{host_of, node};
-
-/// The first byte of a leader's statement of acknowledged entries, which travels in the same way.
-const ACKNOWLEDGED: u8 = 0x22;
 
 impl World {
     /// Delivers a node's handshake messages, after all its other messages are sent.
@@ -26,10 +24,6 @@ impl World {
             && let Ok(Some(draft)) = raft.poll_draft(local, ready, &mut frame)
             && let Some(greeting) = draft.fill(0, &[])
         {
-            // A traitor's lies make a leader's statement false, and it would stop its receiver.
-            if self.traitor.is_some() && greeting.bytes.first() == Some(&ACKNOWLEDGED) {
-                continue;
-            }
             // A recorded scenario has the lost frames, but not the cut links. So a waiver must not
             // depend on those, or the replay would fail over where the run did not.
             let ignores_cuts = self.swarm.has_fast_failover();
