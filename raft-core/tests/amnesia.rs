@@ -2,11 +2,12 @@
 
 use quorum::NodeId;
 use raft_core::error::{Fault, FrameError};
-use raft_core::{Acknowledged, GroupId, LogIndex, Ready, Term, wire};
+use raft_core::{Acknowledged, GroupId, Identity, Incarnation, LogIndex, Ready, Term, wire};
 
 use crate::support::links::Links;
 use crate::support::msg::{Msg, ack, entry_id, reject};
 use crate::support::past::{GROUP, Past, identity};
+use crate::support::solo::Solo;
 
 /// Node 2 has acknowledged entry 3 to the leader of term 2.
 fn statement() -> Acknowledged {
@@ -60,6 +61,7 @@ fn missing_entry_is_lost_unless_it_was_compacted_or_may_have_been_replaced() {
     assert!(!has_lost(Past::new(2).log(&[1, 1, 2])));
     assert!(!has_lost(Past::new(2).log(&[1, 1]).term(3)));
     assert!(!has_lost(Past::new(2).base(3, 2, b"state")));
+    assert!(!has_lost(Past::new(2).base(4, 2, b"state")));
     assert!(!has_lost(Past::new(3)));
 
     let foreign = Acknowledged {
@@ -67,6 +69,17 @@ fn missing_entry_is_lost_unless_it_was_compacted_or_may_have_been_replaced() {
         ..statement()
     };
     assert!(!Past::new(2).start().raft.has_lost(&foreign));
+}
+
+#[test]
+fn member_that_has_joined_again_has_not_lost_the_entries_of_its_predecessor() {
+    let predecessor = Acknowledged {
+        member: Identity::new(NodeId::new(2), Incarnation::new(99)),
+        ..statement()
+    };
+    let member = Past::new(2).start().raft;
+    assert!(member.has_lost(&statement()));
+    assert!(!member.has_lost(&predecessor));
 }
 
 #[test]
@@ -91,24 +104,52 @@ pub(crate) const FRAME: [u8; 44] = [
     0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0,
 ];
 
+/// Node 2 rejects the append after `prev`.
+fn hear_rejection(leader: &mut Solo, prev: u64) {
+    let rejection = frame(reject(0, 1, prev, (1, 1)), GROUP);
+    let handled = (leader.raft).handle_frame(leader.now, NodeId::new(2), &rejection);
+    handled.unwrap();
+}
+
+/// Drains a node's frames, and returns the statements among them.
+fn statements(solo: &mut Solo) -> Vec<Vec<u8>> {
+    let (mut frames, buffer) = (Vec::new(), &mut [0; 4096]);
+    while let Some(draft) = solo.raft.poll_draft(solo.now, Ready::All, buffer).unwrap() {
+        frames.push(draft.fill(0, &[]).unwrap().bytes.to_vec());
+    }
+    frames.retain(|frame| frame[0] == FRAME[0]);
+    frames
+}
+
 #[test]
 fn leader_answers_a_late_rejection_with_its_statement() {
-    let solo = Past::new(1).log(&[1, 1]).establish();
-    let (mut leader, now) = (solo.raft, solo.now);
-    let statements = |leader: &mut crate::support::Machine| {
-        let mut frames = Vec::new();
-        while let Some(draft) = leader.poll_draft(now, Ready::All, &mut [0; 4096]).unwrap() {
-            frames.push(draft.fill(0, &[]).unwrap().bytes.to_vec());
-        }
-        frames.retain(|frame| frame[0] == FRAME[0]);
-        frames
-    };
+    let mut leader = Past::new(1).log(&[1, 1]).establish();
     assert!(statements(&mut leader).is_empty());
     for (prev, expected) in [(4, &[][..]), (3, &[FRAME])] {
-        let rejection = frame(reject(0, 1, prev, (1, 1)), GROUP);
-        (leader.handle_frame(now, NodeId::new(2), &rejection)).unwrap();
+        hear_rejection(&mut leader, prev);
         assert_eq!(statements(&mut leader), expected);
     }
+}
+
+#[test]
+fn statement_names_no_entry_that_is_only_in_flight() {
+    let mut leader = Past::new(1).log(&[1, 1]).establish();
+    leader.raft.propose(b"in flight").unwrap();
+    assert!(statements(&mut leader).is_empty());
+    hear_rejection(&mut leader, 2);
+    assert_eq!(statements(&mut leader), [FRAME]);
+}
+
+/// With the new term, the statement would stop a member whose entry the new leader has replaced.
+#[test]
+fn deposed_leader_does_not_send_its_pending_statement() {
+    let mut leader = Past::new(1).log(&[1, 1]).establish();
+    assert!(statements(&mut leader).is_empty());
+    hear_rejection(&mut leader, 3);
+    leader.hear(3, 3, &ack(0, 0));
+    assert!(!leader.raft.is_leader());
+    leader.store();
+    assert!(statements(&mut leader).is_empty());
 }
 
 #[test]

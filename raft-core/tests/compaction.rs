@@ -274,11 +274,11 @@ fn command_that_no_frame_carries_needs_no_room() {
 
 #[test]
 fn compaction_does_not_wait_for_a_member_whose_removal_has_no_room() {
-    const SHORT: [u8; 4] = [7; 4];
     let mut refusals = 0;
-    for window in (980..2_000).step_by(20) {
-        let mut solo = Past::new(1).window(window).log(&[1]).establish();
-        while solo.raft.propose(&SHORT).is_ok() {
+    // With some of these lengths, the last bytes have room for a command but not for the removal.
+    for command in 4..40 {
+        let mut solo = Past::new(1).window(1_000).log(&[1]).establish();
+        while solo.raft.propose(&vec![7; command]).is_ok() {
             solo.drain();
             solo.say(3, solo.term(), ack(solo.last().0, 0));
             let removal = solo
@@ -288,8 +288,8 @@ fn compaction_does_not_wait_for_a_member_whose_removal_has_no_room() {
             if removal == Err(ChangeError::Refused(ReconfigureError::Full)) {
                 refusals += 1;
                 let index = solo.raft.delivered();
-                assert_eq!(solo.raft.snapshot_due(SHORT.len()), Some(index), "{window}");
-                assert!(solo.raft.can_compact(index, SHORT.len()), "{window}");
+                assert_eq!(solo.raft.snapshot_due(command), Some(index), "{command}");
+                assert!(solo.raft.can_compact(index, command), "{command}");
             }
         }
     }

@@ -3,7 +3,7 @@
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::error::{ConfigError, ProposeError};
-use raft_core::{Change, Config, ConfigBuilder, InFlight};
+use raft_core::{Change, Config, ConfigBuilder, InFlight, Ready};
 
 use crate::support::past::{Item, Past, encode_entry, identity};
 use crate::support::solo::{Msg, Outcome, Solo, ack, reject};
@@ -48,6 +48,38 @@ fn as_many_appends_leave_as_are_allowed() {
     assert_eq!(propose(&mut solo, 4, 9), [1, 1]);
     assert_eq!(in_flight(&solo, 2).messages, 2);
     assert_eq!(in_flight(&solo, 2).bytes as usize, 2 * encoded(9));
+}
+
+#[test]
+fn default_limit_starts_at_48_appends_however_they_are_sent() {
+    let as_message: fn(&mut Solo) -> bool =
+        |solo| solo.raft.poll_transmit(solo.now, Ready::All).is_some();
+    let as_frame: fn(&mut Solo) -> bool = |solo| {
+        let mut buffer = [0; FRAME];
+        let draft = solo.raft.poll_draft(solo.now, Ready::All, &mut buffer);
+        draft.unwrap().is_some()
+    };
+    let as_broadcast: fn(&mut Solo) -> bool =
+        |solo| solo.raft.poll_broadcast(solo.now, Ready::All).is_some();
+    for send in [as_message, as_frame, as_broadcast] {
+        let mut solo = Past::new(1).establish();
+        for _ in 0..60 {
+            solo.raft.propose(b"x").unwrap();
+            while send(&mut solo) {}
+        }
+        assert_eq!(in_flight(&solo, 2).messages, 48);
+    }
+}
+
+#[test]
+#[cfg(feature = "witnesses")]
+fn default_limit_starts_at_48_appends_for_a_witness_too() {
+    use raft_core::Standing::{Voter, Witness};
+
+    let members = support::past::seats(&[(1, Voter), (2, Witness), (3, Voter)]);
+    let mut solo = Past::new(1).members(members).establish();
+    propose(&mut solo, 60, 1);
+    assert_eq!(in_flight(&solo, 2).messages, 48);
 }
 
 /// Entries that waited for the in-flight limit are sent as one batch.

@@ -123,23 +123,47 @@ fn saturate(slots: u64) -> u16 {
 mod tests {
     use super::*;
 
-    /// The frames of the second burst, if the first is acknowledged in these steps, 15 ms apart.
-    fn next_burst(advances: &[u64]) -> u16 {
-        let mut pace = Pace::default();
+    /// The pace after a first burst that is acknowledged in these steps, 15 ms apart.
+    fn after_burst(doublings: u8, advances: &[u64]) -> Pace {
+        let mut pace = Pace {
+            doublings,
+            ..Pace::default()
+        };
         pace.restart(100);
-        for sent in 0..8 {
+        for sent in 0..advances.iter().sum() {
             pace.record_sent((sent, sent + 1), 99 - sent);
         }
         for (step, advance) in (1..).zip(advances) {
             let now = Instant::from_micros(step * 15_000);
             pace.record_ack(now, Duration::from_millis(50), *advance, false);
         }
-        pace.frames_left
+        pace
     }
 
     #[test]
     fn bursts_grow_beside_a_slow_disk_but_not_on_a_slow_link() {
-        assert_eq!(next_burst(&[1, 7]), 16);
-        assert_eq!(next_burst(&[1; 8]), 8);
+        assert_eq!(after_burst(0, &[1, 7]).frames_left, 16);
+        assert_eq!(after_burst(0, &[1; 8]).frames_left, 8);
+    }
+
+    #[test]
+    fn burst_halves_after_one_that_took_over_half_of_the_timeout() {
+        assert_eq!(after_burst(2, &[1, 1, 30]).frames_left, 32);
+        assert_eq!(after_burst(2, &[1, 1, 1, 29]).frames_left, 16);
+    }
+
+    #[test]
+    fn burst_keeps_its_length_after_a_rewind() {
+        let mut pace = after_burst(0, &[8]);
+        pace.restart(100);
+        assert_eq!(pace.frames_left, 16);
+    }
+
+    #[test]
+    fn member_that_has_caught_up_starts_with_the_shortest_burst_next_time() {
+        let mut pace = after_burst(0, &[8]);
+        pace.record_sent((0, 92), 0);
+        pace.restart(100);
+        assert_eq!(pace.frames_left, 8);
     }
 }

@@ -12,6 +12,18 @@ fn choose(cluster: &mut Cluster, commands: usize) {
     cluster.settle();
 }
 
+/// As [`choose`], but no member applies the commands.
+fn choose_without_applying(cluster: &mut Cluster, commands: usize) {
+    for _ in 0..commands {
+        cluster.nodes[0].propose(7).expect("there is room");
+    }
+    for index in [0, 1, 2, 0] {
+        cluster.persist(index);
+        let frames = cluster.outbox(index);
+        cluster.deliver(frames);
+    }
+}
+
 #[test]
 fn snapshot_is_due_at_half_of_the_window_until_the_compaction() {
     let mut cluster = Cluster::led_by(3, 0);
@@ -24,6 +36,17 @@ fn snapshot_is_due_at_half_of_the_window_until_the_compaction() {
         node.compact(Slot::new(4));
         assert_eq!(node.snapshot_due(), None);
     }
+}
+
+#[test]
+fn snapshot_is_due_at_the_applied_slot_although_more_are_chosen() {
+    let mut cluster = Cluster::led_by(3, 0);
+    choose(&mut cluster, 2);
+    choose_without_applying(&mut cluster, 2);
+    let leader = &mut cluster.nodes[0];
+    assert_eq!(leader.chosen(), Slot::new(4));
+    assert_eq!(leader.snapshot_due(), Some(Slot::new(2)));
+    assert_eq!(leader.compact(Slot::new(4)), Slot::new(2));
 }
 
 #[test]
@@ -85,15 +108,7 @@ fn snapshot_is_due_at_a_candidate_that_has_no_room_for_the_votes_of_others() {
 #[test]
 fn install_frees_slots_that_were_chosen_but_not_applied() {
     let mut cluster = Cluster::led_by(3, 0);
-    for _ in 0..WINDOW {
-        cluster.nodes[0].propose(7).expect("there is room");
-    }
-    // The members choose all slots, and the followers apply none.
-    for index in [0, 1, 2, 0] {
-        cluster.persist(index);
-        let frames = cluster.outbox(index);
-        cluster.deliver(frames);
-    }
+    choose_without_applying(&mut cluster, WINDOW);
     cluster.apply(0);
     let end = cluster.nodes[0].compact(Slot::new(WINDOW as u64));
     for index in 1..3 {

@@ -1,6 +1,7 @@
 //! The exact rules by which a leader counts a member as silent or as overtaken.
 
 use super::*;
+use crate::flight::{Growth, Inflights};
 use crate::slot::{AckAge, Flow};
 
 /// A leader whose learner has not answered for a whole second.
@@ -45,6 +46,30 @@ fn heartbeat_counts_towards_a_handshake_only_after_a_response() {
         assert_eq!(node.slots[1].replies.notice.is_some(), is_due);
         assert_eq!(peer(node).acked_heartbeats, 1);
     }
+}
+
+/// Heartbeats are 100 ms apart, and the shortest election timeout is 500 ms.
+#[test]
+fn default_limit_adapts_to_the_age_of_the_last_answered_heartbeat() {
+    for (age_millis, growth) in [(199, 16), (200, 9), (250, 9), (251, 0)] {
+        let node: &mut Node = &mut leader().node;
+        let mut flight = Inflights::NONE;
+        (1..=96).for_each(|last| flight.on_sent(LogIndex::new(last), 1));
+        peer(node).flow = Flow::Replicate(flight);
+        peer(node).heard_at = at(100_000 - age_millis);
+        node.slots[1].growth = Growth(8);
+        node.on_heartbeat_timeout();
+        assert_eq!(node.slots[1].growth, Growth(growth), "{age_millis} ms");
+    }
+}
+
+#[test]
+fn default_limit_starts_again_with_each_leadership() {
+    let mut raft = edited(&follower(), |node| node.slots[1].growth = Growth(8));
+    raft.handle_timeout(at(102_000)).unwrap();
+    persist(&mut raft);
+    assert!(raft.is_leader());
+    assert_eq!(raft.node.slots[1].growth, Growth::default());
 }
 
 #[test]
