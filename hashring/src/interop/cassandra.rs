@@ -20,7 +20,14 @@
 #[must_use]
 pub fn token(key: &[u8]) -> i64 {
     let mut hash = Murmur3::default();
-    hash.write(key);
+    // Whole blocks are mixed in without a copy of each byte.
+    let (words, _) = key.as_chunks::<8>();
+    for block in words.as_chunks::<2>().0 {
+        hash.mix(*block);
+        hash.len = hash.len.wrapping_add(16);
+    }
+    let (_, tail) = key.as_chunks::<16>();
+    hash.write(tail);
     hash.token()
 }
 
@@ -81,17 +88,21 @@ impl Murmur3 {
             }
             self.len = self.len.wrapping_add(1);
 
-            // Mix each complete block into the lanes, and start an empty one. The rotations and
-            // constants are those of the reference implementation.
+            // Mix each complete block into the lanes, and start an empty one.
             if self.len.is_multiple_of(16) {
                 let block = core::mem::take(&mut self.block);
-                let [low, high] = self.absorb(block.map(u64::from_le_bytes));
-                let low = low.rotate_left(27).wrapping_add(self.lanes[1]);
-                let low = low.wrapping_mul(5).wrapping_add(0x52dc_e729);
-                let high = high.rotate_left(31).wrapping_add(low);
-                self.lanes = [low, high.wrapping_mul(5).wrapping_add(0x3849_5ab5)];
+                self.mix(block);
             }
         }
+    }
+
+    /// Mixes a block into the lanes, with the constants of the reference implementation.
+    fn mix(&mut self, block: [[u8; 8]; 2]) {
+        let [low, high] = self.absorb(block.map(u64::from_le_bytes));
+        let low = low.rotate_left(27).wrapping_add(self.lanes[1]);
+        let low = low.wrapping_mul(5).wrapping_add(0x52dc_e729);
+        let high = high.rotate_left(31).wrapping_add(low);
+        self.lanes = [low, high.wrapping_mul(5).wrapping_add(0x3849_5ab5)];
     }
 
     /// The lanes with two words mixed in. A word of zero changes nothing.

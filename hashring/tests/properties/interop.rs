@@ -74,6 +74,17 @@ fn cassandra_takes_the_tail_as_signed() {
 }
 
 #[test]
+fn composite_token_is_that_of_the_encoded_columns_wherever_a_block_ends() {
+    let bytes = Vec::from_iter(100..150);
+    for (first, second) in (0..50).flat_map(|first| (0..50).map(move |second| (first, second))) {
+        let columns = [&bytes[..first], &bytes[..second]];
+        let encoded = columns.map(|column| [&[0, column.len() as u8], column, &[0]].concat());
+        let token = cassandra::token(&encoded.concat());
+        assert_eq!(cassandra::composite_token(&columns), Some(token));
+    }
+}
+
+#[test]
 fn java_and_python_clients_hash_the_default_port_too() {
     let name = |id| format!("127.0.0.{}:11211", id + 1);
     ring_agrees("spymemcached", name, Ring::spymemcached);
