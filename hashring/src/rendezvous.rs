@@ -26,10 +26,12 @@ mod logarithm;
 mod weighted;
 
 use core::hint::select_unpredictable;
+use core::mem;
 
 pub use weighted::WeightedRendezvous;
 
 use crate::list::check_distinct;
+use crate::plan::Holders;
 use crate::{Identifier, Key, Placement, Refused, basis, hash};
 
 /// Rendezvous (HRW) hashing over equal nodes: the node with the highest score owns the key.
@@ -118,6 +120,44 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
             Some(node)
         })
     }
+
+    fn holders<const K: usize>(&self, key: Key) -> Holders<I, K> {
+        if K <= 1 {
+            return Holders::first(self.owner(key), || None);
+        }
+        let scorer = Scorer::new(key);
+        let scores = self.nodes().map(|node| (scorer.score(node), node));
+        top_ranked(self.first, scores, |own, other| own > other)
+    }
+}
+
+/// The `K` nodes with the highest scores, found in one scan. `any` is a node of the list, which
+/// spares a case for an empty one.
+#[inline]
+fn top_ranked<I: Identifier, Score: Copy, const K: usize>(
+    any: I,
+    scores: impl Iterator<Item = (Score, I)>,
+    beats: impl Fn(Score, Score) -> bool,
+) -> Holders<I, K> {
+    let mut ranked: [Option<(Score, I)>; K] = [None; K];
+    for mut carried in scores {
+        if matches!(ranked.last(), Some(Some((lowest, _))) if beats(*lowest, carried.0)) {
+            continue;
+        }
+        // Each slot keeps the higher of two scores, and passes the lower on to the next slot.
+        for slot in &mut ranked {
+            match slot {
+                Some(held) if beats(held.0, carried.0) => {}
+                Some(held) => mem::swap(held, &mut carried),
+                None => {
+                    *slot = Some(carried);
+                    break;
+                }
+            }
+        }
+    }
+    let mut nodes = ranked.iter().flatten().map(|(_, node)| *node);
+    Holders::first(nodes.next().unwrap_or(any), || nodes)
 }
 
 /// Computes the nodes' scores for one key. It holds the key's hash, mixed once more.

@@ -6,9 +6,10 @@
 
 use core::hint::select_unpredictable;
 
-use super::Scorer;
 use super::logarithm::{logarithm, logarithm_min};
+use super::{Scorer, top_ranked};
 use crate::list::check_distinct;
+use crate::plan::Holders;
 use crate::{Identifier, Key, Placement, Refused, Weighted, basis};
 
 /// Rendezvous hashing in which each node's share is proportional to its weight.
@@ -119,6 +120,18 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
             last = Some(score);
             Some(node)
         })
+    }
+
+    fn holders<const K: usize>(&self, key: Key) -> Holders<I, K> {
+        if K <= 1 {
+            return Holders::first(self.owner(key), || None);
+        }
+        let scorer = Scorer::new(key);
+        let scores = self.nodes.as_ref().iter().map(|entry| {
+            let score = WeightedScore::new(entry.weight, scorer.score(entry.node));
+            (score, entry.node)
+        });
+        top_ranked(self.first, scores, WeightedScore::beats)
     }
 }
 

@@ -101,6 +101,24 @@ fn maximum_weights_leave_a_weight_of_one_no_keys() {
 }
 
 #[test]
+fn holders_are_the_first_offers() {
+    fn check<const K: usize>(placement: &impl Placement<Node = u64>) {
+        for key in keys(200) {
+            let offers = Vec::from_iter(placement.offers(key).take(K));
+            assert_eq!(placement.holders::<K>(key).nodes(), offers);
+        }
+    }
+    for count in [1, 2, 3, 4, 20] {
+        let nodes = Vec::from_iter(0..count);
+        let weights = Vec::from_iter(nodes.iter().map(|node| (*node, 1 + *node as u32 % 3)));
+        check::<1>(&equal(&nodes));
+        check::<3>(&equal(&nodes));
+        check::<1>(&weighted(&weights));
+        check::<3>(&weighted(&weights));
+    }
+}
+
+#[test]
 fn invalid_node_lists_are_rejected() {
     assert_eq!(Rendezvous::new([0u8; 0]), Err(Refused::NoNodes));
     assert_eq!(Rendezvous::new([1u8, 2, 1]), Err(Refused::Duplicate(1)));
