@@ -148,8 +148,13 @@ impl Majority {
 /// do not pay for its stack frame.
 #[inline(never)]
 fn committed_beyond_5<F: Fn(Member) -> u64>(majority: &Majority, value: &F) -> u64 {
-    let members = majority.members();
-    let rank = majority.size();
+    reached_by(majority.members(), majority.size(), value)
+}
+
+/// The largest value that at least `rank` of the members have reached; 0 if there are fewer. Except
+/// on a 64-bit host, `rank` must not exceed a majority of 64.
+#[inline]
+pub(crate) fn reached_by<F: Fn(Member) -> u64>(members: MemberSet, rank: usize, value: &F) -> u64 {
     // A majority of up to nine members is at most five, so a smaller scratch array is enough.
     if rank <= 5 {
         nth_largest::<5, F>(members, rank, value)

@@ -170,4 +170,16 @@ impl System for Threshold {
         tally.add_members(self.members, 1);
         tally.take_at_least(u32::try_from(self.size).unwrap_or(u32::MAX))
     }
+
+    // A board keeps the default, which takes less code.
+    #[cfg(target_pointer_width = "64")]
+    #[inline]
+    fn committed(&self, value: impl Fn(crate::Member) -> u64) -> u64 {
+        let majority = crate::Majority::new(self.members);
+        if self.size == majority.size() {
+            majority.committed(value)
+        } else {
+            crate::majority::reached_by(self.members, self.size, &value)
+        }
+    }
 }
