@@ -5,11 +5,13 @@ use std::hint::black_box;
 
 use clocks::Instant;
 use clocks::hybrid::Time;
+use hashring::interop::{cassandra, redis};
 use hashring::plan::Plan;
 use hashring::replicas::Zones;
 use hashring::ring::{Point, Ring, slots};
-use hashring::{Key, interop::redis};
-use quorum::{Majority, MemberSet, NodeId};
+use hashring::{Key, Placement, Rendezvous};
+use quorum::systems::Threshold;
+use quorum::{Majority, MemberSet, NodeId, System};
 use raft_core::{Change, Config, Raft, Ready};
 
 #[inline(never)]
@@ -52,10 +54,32 @@ fn redis_slot_of_a_long_key() {
 }
 
 #[test]
+fn cassandra_token_of_a_long_key() {
+    let key = [b'k'; 1_024];
+    let token = counted(|| cassandra::token(&key));
+    assert_eq!(token, -2_040_431_554_020_832_279);
+}
+
+#[test]
+fn three_holders_by_rendezvous() {
+    let nodes = Rendezvous::new(Vec::from_iter(0..64_u16)).unwrap();
+    let key = Key::from("user:42");
+    let offers = Vec::from_iter(nodes.offers(key).take(3));
+    assert_eq!(counted(|| nodes.holders::<3>(key)).nodes(), offers);
+}
+
+#[test]
 fn commit_index_of_40_voters() {
     let voters = Majority::new(MemberSet::first(40));
     let matched = |member: quorum::Member| member.index() as u64 * 17 % 40;
     assert_eq!(counted(|| voters.committed(matched)), 19);
+}
+
+#[test]
+fn commit_index_of_a_threshold() {
+    let voters = Threshold::new(MemberSet::first(40), 30).unwrap();
+    let matched = |member: quorum::Member| member.index() as u64 * 17 % 40;
+    assert_eq!(counted(|| voters.committed(matched)), 10);
 }
 
 #[test]

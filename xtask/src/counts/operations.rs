@@ -14,7 +14,7 @@ use crate::tools::{self, Scratch};
 pub(super) const PACKAGE: &str = "all-features";
 
 /// The name of each row, and its test.
-const OPERATIONS: [(&str, &str); 6] = [
+const OPERATIONS: [(&str, &str); 9] = [
     (
         "hashring, three replicas in two zones of 1,000 nodes",
         "three_replicas_in_two_zones",
@@ -28,8 +28,20 @@ const OPERATIONS: [(&str, &str); 6] = [
         "redis_slot_of_a_long_key",
     ),
     (
+        "hashring, the Cassandra token of 1 KiB",
+        "cassandra_token_of_a_long_key",
+    ),
+    (
+        "hashring, three holders by rendezvous among 64",
+        "three_holders_by_rendezvous",
+    ),
+    (
         "quorum, the commit index of 40 voters",
         "commit_index_of_40_voters",
+    ),
+    (
+        "quorum, the commit index of a threshold of 30 in 40",
+        "commit_index_of_a_threshold",
     ),
     (
         "clocks, a hybrid timestamp to text and back",
