@@ -116,7 +116,7 @@ impl Removal {
             }
         } else if password.is_none() && had_password {
             ensure!(
-                self.no_password,
+                self.no_password, // style: this is a flag, and no secret.
                 "this node has had a password: give --password-file, or --no-password to let all \
                  clients in"
             );
