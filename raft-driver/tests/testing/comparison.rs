@@ -120,6 +120,8 @@ fn a_stopped_member_serves_again_only_once_a_comparison_agrees() {
     assert!(command.wait().is_err());
 
     cluster.restart_as(3, |_| Payouts::<100>::default());
+    // A quick digest can end before the node has caught up, which would hide the wait.
+    cluster.delay_jobs(3, "save", SECOND);
     let read = cluster.handle(3).read(|it| it.paid.len());
     cluster.run_until(|it| it.handle(3).status().waiting == Some(Waiting::Comparison));
     assert_eq!(cluster.block_on(read), Ok(0));
@@ -156,6 +158,10 @@ fn ok_to_stop_waits_for_the_comparison_after_a_start() {
         // After this comparison the group would rest for ten minutes.
         cluster.delay_jobs(1, "save", 3 * SECOND);
         cluster.block_on(cluster.handle(1).verify()).unwrap();
+        // A restarted Paxos member learns again that its last entry is chosen. If that were the
+        // entry of the comparison, it would take part once more, and need no other.
+        execute(&mut cluster, 1);
+        cluster.run_for(SECOND);
         cluster.restart_as(3, |_| Payouts::<1000>::default());
         cluster.run_for(5 * SECOND);
         assert_eq!(cluster.running(), [1, 2, 3]);
