@@ -9,6 +9,7 @@ use raft_driver::server::{Alarm, Handle, Settings};
 use raft_driver::testing::Hosts;
 
 use super::world::SECOND;
+use crate::common::assert_says;
 use crate::testing::Sum;
 
 /// Four hosts with a group on the first three, which has applied 1. Each host's first state is its
@@ -49,6 +50,23 @@ fn a_restart_with_another_first_state_keeps_the_history_of_a_group() {
     first.iter().for_each(|sum| sum.store(5, Relaxed));
     (1..=3).for_each(|id| hosts.restart(id));
     assert_eq!([1, 2, 3].map(|id| read(&mut hosts, id, "a")), [71; 3]);
+}
+
+#[test]
+fn a_first_state_of_a_later_format_is_refused_by_its_name_on_disk() {
+    let (mut hosts, _) = hosts(Settings::new());
+    hosts.kill(1);
+    let directory = hosts.directory(1);
+    let mut files = directory.files().into_iter();
+    let (name, bytes) = files.find(|it| it.0.contains("first-state-")).unwrap();
+    let line_end = bytes.iter().position(|byte| *byte == b'\n').unwrap();
+    let later = [b"node-io snapshot 99", &bytes[line_end..]].concat();
+    directory.put(&name, &later);
+
+    hosts.restart(1);
+    let stop = |hosts: &Hosts| hosts.host(1).groups().pop()?.status?.stop;
+    hosts.run_until(|it| stop(it).is_some());
+    assert_says(stop(&hosts).unwrap(), &name);
 }
 
 #[test]

@@ -12,6 +12,7 @@ use node_io::{Directory as _, file};
 use super::Storage;
 use crate::files::snapshots::SAVED;
 use crate::server::prelude::*;
+use crate::server::report::error::prefixed;
 
 const PREFIX: &str = "first-state-";
 
@@ -57,7 +58,10 @@ impl Label {
     pub(crate) fn has_intact_copy(self, storage: &Storage) -> io::Result<bool> {
         let read = || io::copy(&mut storage.open_snapshot(&self.file())?.0, &mut io::sink());
         match read() {
-            Err(error) if error.kind() == ErrorKind::Unsupported => Err(error),
+            Err(error) if error.kind() == ErrorKind::Unsupported => {
+                let name = storage.real_name(&self.file());
+                Err(prefixed(format!("the file {name} cannot be used"), error))
+            }
             read => Ok(read.is_ok()),
         }
     }
