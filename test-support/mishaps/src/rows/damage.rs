@@ -102,12 +102,13 @@ impl<'a> Stage<'a> {
         &self.directories[self.directories.len() - 1]
     }
 
-    /// All files but the last node's many like ones, and one of those.
+    /// All files but the last node's many like ones, and one of those that is no first state.
     fn chosen_files(&self) -> impl Iterator<Item = (&PathBuf, &Vec<u8>)> {
         let prefix = self.cluster.program.bulk_prefix();
         let (bulk, others): (Vec<_>, Vec<_>) = (self.files().0.iter())
             .partition(|(name, _)| prefix.is_some_and(|it| name.to_string_lossy().starts_with(it)));
-        others.into_iter().chain(bulk.into_iter().take(1))
+        let chosen = bulk.into_iter().find(|(name, _)| !is_first_state(name));
+        others.into_iter().chain(chosen)
     }
 
     /// Starts all nodes but the first, with other contents in one file of the last node.
@@ -156,6 +157,12 @@ impl<'a> Stage<'a> {
     }
 }
 
+/// Whether this is a driver's first state. It has the header of a snapshot, but a node whose
+/// program passes the same state does not need it.
+fn is_first_state(name: &Path) -> bool {
+    name.to_string_lossy().contains("first-state-")
+}
+
 /// Writes until the last node has a snapshot file, so that one is among the damaged files.
 fn await_snapshot(cluster: &Cluster<'_>) -> Result<()> {
     let (cell, node) = (cluster.cell, cluster.last_node());
@@ -165,10 +172,7 @@ fn await_snapshot(cluster: &Cluster<'_>) -> Result<()> {
     }
     cluster.write_ballast("the node has a snapshot file", 0, || {
         let mut files = image(cell, node)?;
-        // A driver's first state has the same header.
-        files
-            .0
-            .retain(|name, _| !name.to_string_lossy().contains("first-state-"));
+        files.0.retain(|name, _| !is_first_state(name));
         Ok(files.has(SNAPSHOT_HEADER))
     })
 }
