@@ -53,7 +53,7 @@ impl Map {
 pub(crate) struct Store {
     pub(crate) map: Map,
     /// How many snapshots have begun.
-    pub(crate) freezes: Arc<AtomicU64>,
+    pub(crate) snapshots: Arc<AtomicU64>,
 }
 
 impl StateMachine for Store {
@@ -67,8 +67,13 @@ impl StateMachine for Store {
         self.map.commands += 1;
     }
 
+    /// The node calls this before each snapshot. It calls `freeze` for comparisons too.
+    fn sync(&mut self) -> io::Result<()> {
+        self.snapshots.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+
     fn freeze(&self) -> Map {
-        self.freezes.fetch_add(1, Ordering::Relaxed);
         self.map.clone()
     }
 

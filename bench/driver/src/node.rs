@@ -100,7 +100,7 @@ fn run_on<P: Server>(new: fn(&str, u64, PathBuf) -> Builder<P>, arguments: &[&st
     };
     let (id, members): (u64, Vec<_>) = (id.parse()?, (1..).zip(members).collect());
     let (store, began) = (Store::default(), Instant::now());
-    let freezes = Arc::clone(&store.freezes);
+    let snapshots = Arc::clone(&store.snapshots);
     let builder = new("bench", id, directory.into());
     let builder = builder.listen(listen).announce(announce);
     let node = match id <= members.len() as u64 {
@@ -108,8 +108,8 @@ fn run_on<P: Server>(new: fn(&str, u64, PathBuf) -> Builder<P>, arguments: &[&st
         false => builder.join(&members, store)?,
     };
     println!("{}", began.elapsed().as_micros());
-    // A start freezes the first state, which is no snapshot.
-    freezes.store(0, Relaxed);
+    // A start stores the first state, which is no snapshot.
+    snapshots.store(0, Relaxed);
     let writer = Writer {
         node,
         keys: keys.parse()?,
@@ -119,7 +119,7 @@ fn run_on<P: Server>(new: fn(&str, u64, PathBuf) -> Builder<P>, arguments: &[&st
     let mut load = None;
     for line in io::stdin().lines() {
         let line = line?;
-        let answer = or_exit(obey(&line, &writer, &freezes, &mut load).context(line));
+        let answer = or_exit(obey(&line, &writer, &snapshots, &mut load).context(line));
         let answer: Vec<String> = answer.iter().map(u64::to_string).collect();
         println!("{}", answer.join(" "));
     }
@@ -129,7 +129,7 @@ fn run_on<P: Server>(new: fn(&str, u64, PathBuf) -> Builder<P>, arguments: &[&st
 fn obey(
     line: &str,
     writer: &Writer,
-    freezes: &AtomicU64,
+    snapshots: &AtomicU64,
     load: &mut Option<JoinHandle<Duration>>,
 ) -> Result<Vec<u64>> {
     let node = writer.node.with_timeout(LONG);
@@ -147,7 +147,7 @@ fn obey(
                 status.log_bytes,
                 status.counters.snapshots_saved,
                 status.counters.snapshots_installed,
-                freezes.load(Relaxed),
+                snapshots.load(Relaxed),
                 writer.acknowledged.load(Relaxed),
             ]);
         }
