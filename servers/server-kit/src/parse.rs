@@ -69,16 +69,6 @@ pub fn time(text: &str, bare_unit: Option<u64>) -> Result<Duration, String> {
 pub const ADDRESS_ADVICE: &str =
     "it has to be HOST:PORT, as node-1.example:7001, 10.0.0.1:7001 or [::1]:7001";
 
-/// Splits `HOST:PORT` at the last colon, and does not check the host. So `::1:7001` is port 7001 of
-/// `::1`, which released versions of cache and mesh accept. New flags use the stricter [`address`].
-///
-/// # Errors
-/// There is no port.
-pub fn host_and_port(text: &str) -> Result<(&str, u16), &'static str> {
-    let (host, port) = text.rsplit_once(':').ok_or(ADDRESS_ADVICE)?;
-    Ok((host, port.parse().map_err(|_| ADDRESS_ADVICE)?))
-}
-
 /// Whether `host` has the length and the characters of a DNS name.
 pub fn is_name(host: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
@@ -105,9 +95,11 @@ pub fn address(text: &str) -> Result<Address, &'static str> {
     if let Ok(address) = text.parse() {
         return Ok(Address::Ip(address));
     }
-    match host_and_port(text)? {
-        (host, port) if is_name(host) => Ok(Address::Name { port }),
-        ("", _) => Err("add a host: 127.0.0.1 for this machine, or 0.0.0.0 to listen everywhere"),
+    let (host, port) = text.rsplit_once(':').ok_or(ADDRESS_ADVICE)?;
+    let port = port.parse().map_err(|_| ADDRESS_ADVICE)?;
+    match host {
+        _ if is_name(host) => Ok(Address::Name { port }),
+        "" => Err("add a host: 127.0.0.1 for this machine, or 0.0.0.0 to listen everywhere"),
         _ => Err(ADDRESS_ADVICE),
     }
 }
@@ -180,8 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_may_have_a_name_and_cache_keeps_ipv6_without_brackets() {
+    fn a_listener_may_have_a_name() {
         assert!(listen_address("localhost:0").unwrap().ip().is_loopback());
-        assert_eq!(host_and_port("::1:7001"), Ok(("::1", 7001)));
     }
 }
