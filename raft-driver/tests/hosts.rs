@@ -2,6 +2,7 @@
 
 mod backups;
 mod catalog;
+mod comparison;
 mod first_state;
 mod fixtures;
 mod health;

@@ -39,6 +39,15 @@ pub(super) struct Data {
     /// Stands for a configuration, which no command changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) first: Option<u64>,
+    /// Only the snapshots of the next release have this.
+    #[serde(flatten)]
+    added: Option<Added>,
+}
+
+/// A field that the next release adds to its snapshots, without a new `VERSION`.
+#[derive(Clone, Serialize, Deserialize)]
+struct Added {
+    count: usize,
 }
 
 /// What lies outside the hosts.
@@ -52,12 +61,18 @@ pub(super) struct Outside {
     pub(super) broken: BTreeSet<u32>,
     /// If this is set, each state in memory is opened with another first state.
     pub(super) next_first: Option<u64>,
+    /// The hosts that run the next release from their next start on.
+    pub(super) upgraded: BTreeSet<u64>,
+    /// The host whose snapshots differ from those of the others, once they have a number.
+    pub(super) faulty_host: Option<u64>,
 }
 
 pub(super) struct Ledger<const ON_DISK: bool = false> {
     pub(super) data: Data,
     number: u32,
     owner: Option<GroupId>,
+    is_upgraded: bool,
+    is_faulty: bool,
     outside: Arc<Mutex<Outside>>,
 }
 
@@ -76,6 +91,8 @@ impl<const ON_DISK: bool> Ledger<ON_DISK> {
                 data,
                 number,
                 owner: None,
+                is_upgraded: locked.upgraded.contains(&replica.host()),
+                is_faulty: locked.faulty_host == Some(replica.host()),
                 outside: Arc::clone(&outside),
             })
         }
@@ -102,7 +119,12 @@ impl<const ON_DISK: bool> StateMachine for Ledger<ON_DISK> {
     }
 
     fn freeze(&self) -> Data {
-        self.data.clone()
+        let mut data = self.data.clone();
+        let count = data.numbers.len();
+        data.added = self.is_upgraded.then_some(Added { count });
+        data.kept
+            .extend((self.is_faulty && count > 0).then(String::new));
+        data
     }
 
     fn restore(&mut self, data: Data) -> io::Result<()> {
@@ -237,6 +259,13 @@ impl World {
         });
         // The catalog's own group is not counted.
         self.run_for(2 * SECOND);
+    }
+
+    /// Waits until the comparisons after all starts and commands have ended, and the groups sleep.
+    #[track_caller]
+    pub(super) fn finish_comparisons(&mut self) {
+        self.run_for(62 * SECOND);
+        self.fall_asleep();
     }
 
     #[track_caller]

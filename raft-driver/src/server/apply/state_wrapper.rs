@@ -144,8 +144,8 @@ impl<S: StateMachine> App for Typed<S> {
         self.cluster = Some(cluster);
         // The default `set_owner` stores nothing.
         if self.state.applied_index().is_some() && self.state.owner().is_none() {
-            let why = "the state has an `applied_index` and keeps no `owner`, so the node would not \
-                       notice the state of another cluster; implement `owner` and `set_owner`";
+            let why = "the state has an `applied_index` and keeps no `owner`, so the node would \
+                       not notice the state of another cluster; implement `owner` and `set_owner`";
             return Err(Stop::State(why.into()));
         }
         Ok(())
@@ -175,8 +175,12 @@ impl<S: StateMachine> App for Typed<S> {
     }
 
     fn digest(&self) -> Hasher {
-        let state = self.state.freeze();
-        Box::new(move |storage| digest::of(state, S::DIGEST, storage))
+        // `freeze` cannot change the state, so its panic only fails the digest.
+        let frozen = catch_unwind(AssertUnwindSafe(|| self.state.freeze()));
+        Box::new(move |storage| {
+            let state = frozen.unwrap_or_else(|panic| resume_unwind(panic));
+            digest::of(state, S::DIGEST, storage)
+        })
     }
 
     fn freeze(&mut self, content: Content) -> Result<Export, Stop> {
