@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use raft_driver::protocol::{Builder, Server};
-use raft_driver::server::{Frozen as _, Handle, Settings};
+use raft_driver::server::{Frozen as _, Handle};
 
 use crate::cluster::Driver;
 use crate::latency::{ANSWER, REQUEST_BYTES};
@@ -103,8 +103,6 @@ fn run_on<P: Server>(new: fn(&str, u64, PathBuf) -> Builder<P>, arguments: &[&st
     let snapshots = Arc::clone(&store.snapshots);
     let builder = new("bench", id, directory.into());
     let builder = builder.listen(listen).announce(announce);
-    // Each freeze is taken for the beginning of a snapshot, and a comparison freezes the state too.
-    let builder = builder.settings(Settings::new().without_comparison());
     let node = match id <= members.len() as u64 {
         true => builder.bootstrap(&members, store)?,
         false => builder.join(&members, store)?,
