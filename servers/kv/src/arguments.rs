@@ -343,6 +343,7 @@ impl TlsOptions {
         Protection {
             files,
             trust: trust(self.insecure),
+            ..Protection::default()
         }
     }
 }

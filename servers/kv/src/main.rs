@@ -15,7 +15,7 @@ use anyhow::Context as _;
 use arguments::Command;
 use clap::Parser;
 use kv::admin::{backup, overview, recover, restore};
-use kv::base::protection::Removal;
+use kv::base::protection::{Protection, Removal};
 use kv::io::access::Access;
 use kv::io::ok_to_stop;
 use kv::io::settings::Timing;
@@ -118,8 +118,10 @@ fn run(command: Command) -> anyhow::Result<bool> {
                 changes,
                 peers: peer,
                 password: secret.read()?,
-                password_removal,
-                protection: tls_options.protection(),
+                protection: Protection {
+                    password_removal,
+                    ..tls_options.protection()
+                },
                 timing: Timing {
                     drift: lease_drift,
                     election_timeout,

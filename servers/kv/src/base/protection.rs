@@ -22,6 +22,8 @@ pub struct Protection {
     pub files: Option<Files>,
     /// Whether `--insecure` waives all protection.
     pub trust: Trust,
+    /// Whether a node that has had a password may start without one.
+    pub password_removal: Removal,
 }
 
 /// Whether the network is trusted.

@@ -30,7 +30,7 @@ use tracing::{info, warn};
 use crate::base::endpoint::Endpoint;
 use crate::base::files;
 use crate::base::port::Port;
-use crate::base::protection::{Password, Protection, Removal};
+use crate::base::protection::{Password, Protection};
 use crate::base::watch::set_wall_clock_ahead;
 use crate::io::access::Access;
 use crate::io::settings::{Changes, Settings, Timing};
@@ -69,8 +69,6 @@ pub struct Options {
     pub peers: Vec<(u64, Endpoint)>,
     /// The client password, if any.
     pub password: Option<Password>,
-    /// Whether a node that has had a password may start without one.
-    pub password_removal: Removal,
     /// The security options.
     pub protection: Protection,
     /// The election timeout, and whether reads use a lease.
@@ -148,10 +146,8 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     // recovery must not start.
     located.review(options.intent, &security)?;
     let restored = located.open(options.window_len, options.timing)?;
-    let password = options.password.as_ref();
-    options
-        .password_removal
-        .check(&mut restored.folder(), password)?;
+    let removal = options.protection.password_removal;
+    removal.check(&mut restored.folder(), options.password.as_ref())?;
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
     let identity = restored.identity().clone();
     let network = Network::open(restored.folder(), identity, &settings.peer(), security)?;
@@ -421,7 +417,6 @@ mod tests {
             intent: None,
             peers: Vec::new(),
             password: Some(Password::new("open sesame")),
-            password_removal: Removal::default(),
             protection: Protection::default(),
             timing: Timing::DEFAULT,
             max_memory: None,
