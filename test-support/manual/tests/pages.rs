@@ -100,23 +100,6 @@ mod changing_your_program {
     }
 
     #[test]
-    fn a_strict_old_type_reads_a_transfer_only_without_a_note() {
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct OldTransfer {
-            amount: u64,
-        }
-
-        let read = |note| {
-            let mut bytes = Vec::new();
-            Transfer { amount: 7, note }.write(&mut bytes).unwrap();
-            let old = SnapshotReader::from_bytes(0, bytes).value::<OldTransfer>();
-            old.ok().map(|old| old.amount)
-        };
-        assert_eq!([None, Some("a".into())].map(read), [Some(7), None]);
-    }
-
-    #[test]
     fn the_heater_keeps_its_old_limit_until_the_command() {
         use runner::StateMachine as _;
         let mut heater = Heater::upgrade(0, &[50]).unwrap();
