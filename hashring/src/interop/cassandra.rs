@@ -20,14 +20,17 @@
 #[must_use]
 pub fn token(key: &[u8]) -> i64 {
     let mut hash = Murmur3::default();
-    // Whole blocks are mixed in without a copy of each byte.
-    let (words, _) = key.as_chunks::<8>();
-    for block in words.as_chunks::<2>().0 {
-        hash.mix(*block);
-        hash.len = hash.len.wrapping_add(16);
-    }
-    let (_, tail) = key.as_chunks::<16>();
-    hash.write(tail);
+    // A host mixes whole blocks in without a copy of each byte. A board saves that code.
+    #[cfg(target_pointer_width = "64")]
+    let key = {
+        let (words, _) = key.as_chunks::<8>();
+        for block in words.as_chunks::<2>().0 {
+            hash.mix(*block);
+            hash.len = hash.len.wrapping_add(16);
+        }
+        key.as_chunks::<16>().1
+    };
+    hash.write(key);
     hash.token()
 }
 
