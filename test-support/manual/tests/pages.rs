@@ -30,7 +30,7 @@ mod testing_your_state {
 
 mod changing_your_program {
     include!(concat!(env!("OUT_DIR"), "/changing-your-program.rs"));
-    use raft_driver::server::{Builder, Frozen as _};
+    use raft_driver::server::Builder;
     use raft_driver::testing::{record, replay};
 
     /// The page's replay finds this file among those that are committed.
