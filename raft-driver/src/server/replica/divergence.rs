@@ -105,13 +105,16 @@ impl Divergence {
     /// Marks the directory and returns the reason to stop, after this node's digest at `index` has
     /// differed from that of a majority.
     pub(super) fn stop_outvoted(&mut self, index: u64, format: Format) -> Stop {
-        let why = format!("at index {index}, {}", Reason::Outvoted.explain(self.cure));
+        let why = format!(
+            "the comparison at index {index} shows that {}",
+            Reason::Outvoted.explain(self.cure)
+        );
         if format.has_exact_digest {
             return self.stop(b"", why);
         }
         let why = format!(
-            "{why}; a restart with a corrected program may also be enough, because the node serves \
-             again once a comparison agrees"
+            "{why}; after a restart with its present data, the node serves again only once a \
+             comparison agrees"
         );
         self.stop(SUSPECT, why)
     }

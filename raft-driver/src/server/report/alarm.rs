@@ -102,9 +102,11 @@ impl fmt::Display for Alarm {
                  accepted; delete data, or raise the limit",
             ),
             Alarm::StatesDiffer => f.write_str(
-                "the members' states have different digests; see `Status::verification`, and look \
-                 for an `apply` that is not deterministic, or that has changed without asking \
-                 `Context::version` (after `verify`, the order of a `HashSet` is enough)",
+                "the members' states have different digests, and different values may still be \
+                 served; see `Status::verification`, and look for an `apply` that is not \
+                 deterministic, or that has changed without asking `Context::version` (after \
+                 `verify`, the order of a `HashSet` is enough); remove the cause, then call \
+                 `snapshot` at the good members and replace the others, or restore a backup",
             ),
             Alarm::WindowTooSmall(node) => write!(
                 f,

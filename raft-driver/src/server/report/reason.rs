@@ -104,7 +104,11 @@ impl Reason {
             Reason::Damaged(_) => cure.into(),
             Reason::Unreadable(_) => format!("if the program is the one that wrote it, {cure}"),
             Reason::Mismatched(_) => format!("{misplaced}; otherwise {cure}"),
-            Reason::Outvoted => format!("keep a copy to find the cause, then {cure}"),
+            Reason::Outvoted => format!(
+                "keep a copy, and first find and remove the cause, because the majority may be the \
+                 wrong side; without `DIGEST`, a restart with a corrected program may be enough; \
+                 otherwise call `snapshot` at the good members, then {cure}"
+            ),
             Reason::Contradicted => format!(
                 "keep this node's data, and to get the commands out, recover a copy of it at other \
                  addresses; then {cure}"
@@ -149,12 +153,13 @@ impl fmt::Display for Reason {
                 ClusterId::new(cluster.value())
             ),
             Reason::Outvoted => f.write_str(
-                "this node's state differs from that of a majority (the file `diverged` says so)",
+                "this node's state differs from that of a majority (the file `diverged` only marks \
+                 the directory)",
             ),
             Reason::Contradicted => f.write_str(
                 "this node may hold acknowledged commands that the others have lost, because \
                  another member has started from an older copy of its directory (the file \
-                 `diverged` says so)",
+                 `diverged` only marks the directory)",
             ),
             Reason::Damaged(cause)
             | Reason::Unreadable(cause)
