@@ -15,8 +15,8 @@ use raft_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::apply::digest::{Hashes, structure};
 use super::format::codec::{self, Ignored};
+use super::format::digest::{Hashes, structure};
 use super::prelude::*;
 use super::{Commands, Stop};
 

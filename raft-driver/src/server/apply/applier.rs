@@ -22,8 +22,8 @@ use std::time::Duration;
 use raft_core::adapter::{command_header, split_command};
 use raft_core::{Entry, EntryId, EntryKind, GroupId, LogIndex};
 
-use super::digest::Hashes;
 use crate::server::calls::call::Reply;
+use crate::server::format::digest::Hashes;
 use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
 use crate::server::storage::Storage;

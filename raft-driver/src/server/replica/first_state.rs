@@ -19,7 +19,7 @@ use std::io::{self, ErrorKind};
 use super::rebuilt::StateRebuilder;
 use crate::server::Reason;
 use crate::server::apply::applier::{Content, Extent};
-use crate::server::apply::digest::Hashes;
+use crate::server::format::digest::Hashes;
 use crate::server::jobs::saver::Saver;
 use crate::server::prelude::*;
 use crate::server::report::error::catch_panic;

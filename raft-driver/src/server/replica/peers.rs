@@ -28,7 +28,7 @@ use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::NetworkAlarm;
-use crate::server::apply::digest::shape::Shape;
+use crate::server::format::digest::shape::Shape;
 use crate::server::format::roster::Roster;
 use crate::server::prelude::*;
 

@@ -16,8 +16,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::message::DriverMessage;
-use crate::server::apply::digest::Hashes;
-use crate::server::apply::digest::shape::Shape;
+use crate::server::format::digest::Hashes;
+use crate::server::format::digest::shape::Shape;
 use crate::server::prelude::*;
 use crate::server::storage::first_state::Label;
 

@@ -8,7 +8,7 @@
 use quorum::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::server::apply::digest::shape::Shape;
+use crate::server::format::digest::shape::Shape;
 use crate::server::prelude::*;
 use crate::server::replica::env::Env;
 use crate::server::replica::peers::Summary;
@@ -53,7 +53,7 @@ pub(super) enum Deferral {
     Saved,
 }
 
-/// The hashes of a state. See [`Hashes`](crate::server::apply::digest::Hashes).
+/// The hashes of a state. See [`Hashes`](crate::server::format::digest::Hashes).
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub(in crate::server::replica) struct Digest {
     pub(super) content: u64,

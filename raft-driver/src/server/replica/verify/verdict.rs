@@ -2,7 +2,7 @@
 //!
 //! A node is *outvoted*, and stops, if a majority of all voters has one other digest for the same
 //! index and version. That majority counts only members whose difference is certain: either the
-//! state defines `DIGEST`, or their [shapes](crate::server::apply::digest::shape) match this node's.
+//! state defines `DIGEST`, or their [shapes](crate::server::format::digest::shape) match this node's.
 //! Any other difference only raises the alarm.
 
 use std::cmp::Ordering;
@@ -12,7 +12,7 @@ use quorum::NodeId;
 
 use super::Verifier;
 use super::announcement::{Digest, Start};
-use crate::server::apply::digest::shape::Shape;
+use crate::server::format::digest::shape::Shape;
 use crate::server::prelude::*;
 use crate::server::replica::env::{Env, log};
 use crate::server::{Machine, Stop, Verification};
