@@ -120,7 +120,7 @@ pub(super) async fn save_from(
     let downloaded = downloaded.and_then(|()| Ok(fs::rename(part, path)?));
     downloaded
         .inspect_err(|_| drop(fs::remove_file(part)))
-        .with_context(|| format!("there is no backup in {shown}"))?;
+        .with_context(|| format!("cannot save a backup to {shown}"))?;
 
     // Sync the directory, or a power cut could undo the rename after success was reported.
     File::open(path.with_file_name("."))

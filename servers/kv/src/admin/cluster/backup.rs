@@ -72,7 +72,7 @@ impl Cluster<'_> {
         }
 
         let keys = saved.inspect_err(|_| discard(part));
-        let keys = keys.with_context(|| format!("there is no backup in {shown}"))?;
+        let keys = keys.with_context(|| format!("cannot save a backup to {shown}"))?;
 
         fs::rename(part, directory).with_context(|| format!("cannot create {shown}"))?;
         // Sync the parent directory, so that a power cut cannot undo the rename.
