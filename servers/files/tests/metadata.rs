@@ -324,6 +324,15 @@ fn without_zones_copies_go_to_different_machines_and_the_repair_moves_those_that
     assert!(metadata.chunks.values().all(|it| it.copies.len() == COPIES));
 }
 
+#[test]
+fn localhost_is_the_same_machine_as_its_address() {
+    let mut profile = founded(1).view.servers[&1].profile.clone();
+    for peer in ["localhost:9101", "127.0.0.1:9102"] {
+        profile.peer = peer.into();
+        assert_eq!(profile.machine(), "127.0.0.1");
+    }
+}
+
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// Four servers, of which server 4 has no copies and wants an hour, and an object in the trash.

@@ -179,7 +179,10 @@ pub struct Profile {
 impl Profile {
     /// The host of its `peer` address. Servers with the same host fail together.
     pub fn machine(&self) -> &str {
-        self.peer.rsplit_once(':').map_or("", |(host, _)| host)
+        match self.peer.rsplit_once(':').map_or("", |(host, _)| host) {
+            "localhost" => "127.0.0.1",
+            host => host,
+        }
     }
 }
 
