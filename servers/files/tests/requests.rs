@@ -137,6 +137,27 @@ async fn repeated_headers_are_joined() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_number_with_anything_after_its_digits_is_refused() -> Result<()> {
+    let cluster = start(2, "").await?;
+    let server = &cluster.servers[&1];
+    put(server, "a", "x").await?;
+    // The first is a repeated header, after its values have been joined.
+    for value in ["1,5", "1abc", "1.9"] {
+        for (line, name) in [
+            ("PUT /bucket/a", "x-amz-write-offset-bytes"),
+            ("DELETE /bucket/a", "x-amz-if-match-size"),
+        ] {
+            let answer = call(&server.client, line, &[(name, value)], "").await;
+            refused(answer, "has to be one integer");
+        }
+    }
+    let listing = ask(server, "GET /bucket?max-keys=1abc", &[]).await?;
+    has(&listing, "400 Bad Request");
+    assert_eq!(get(server, "a").await?, "x");
+    Ok(())
+}
+
+#[tokio::test]
 async fn options_that_would_have_no_effect_are_refused() -> Result<()> {
     let cluster = start(2, "").await?;
     let server = &cluster.servers[&1];

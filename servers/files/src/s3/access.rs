@@ -18,7 +18,7 @@ use s3s::auth::{Credentials, S3Auth, SecretKey};
 use s3s::route::S3Route;
 use s3s::{Body, S3Error, S3Request, S3Response, S3Result, s3_error};
 
-use super::headers::{parameters, text};
+use super::headers::{check_numbers, parameters, text};
 use super::rewrite::{field, query_headers};
 use super::{Api, Reply, Signed, hosts, support, unsupported};
 use crate::metadata::Rights;
@@ -94,6 +94,7 @@ impl S3Access for Api {
                 ));
             }
         }
+        check_numbers(headers)?;
         support::check(request.s3_op().name(), headers, &query)
     }
 }

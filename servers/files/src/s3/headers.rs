@@ -27,6 +27,15 @@ pub(super) const CONTENT: [&str; 6] = [
 ];
 /// The limit for the user's metadata, and separately for the content headers.
 const METADATA_BYTES_MAX: usize = 2048;
+/// The headers of requests that hold a number, besides `content-length`, which hyper checks.
+const NUMERIC: [&str; 6] = [
+    "x-amz-decoded-content-length",
+    "x-amz-if-match-size",
+    "x-amz-max-parts",
+    "x-amz-mp-object-size",
+    "x-amz-part-number-marker",
+    "x-amz-write-offset-bytes",
+];
 
 /// The value of a header. A value that is not UTF-8 reads as one replacement character.
 pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
@@ -38,6 +47,17 @@ pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 /// Like `text`, but also finds a header that was hidden from `s3s`.
 fn text_or_hidden<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     text(headers, name).or_else(|| text(headers, &format!("{HIDDEN}{name}")))
+}
+
+/// Fails if a numeric header holds anything but one integer. `s3s` parses query parameters
+/// strictly, but reads only the leading digits of a header, and so would take `1,000` for 1.
+pub(super) fn check_numbers(headers: &HeaderMap) -> S3Result {
+    for name in NUMERIC {
+        if text(headers, name).is_some_and(|value| value.parse::<i64>().is_err()) {
+            return Err(s3_error!(InvalidArgument, "{name} has to be one integer"));
+        }
+    }
+    Ok(())
 }
 
 /// The decoded query parameters of a URI.
