@@ -317,6 +317,21 @@ async fn a_new_bucket_gets_its_tags_or_is_not_created() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_bucket_that_is_created_again_keeps_its_tags() -> Result<()> {
+    let cluster = start(1, "").await?;
+    let client = &cluster.servers[&1].client;
+    for team in ["blue", "red"] {
+        let xml = format!(
+            "<CreateBucketConfiguration><Tags><Tag><Key>team</Key><Value>{team}</Value></Tag>\
+             </Tags></CreateBucketConfiguration>"
+        );
+        call(client, "PUT /tagged", &[], xml).await?;
+        assert_eq!(tags(client, "/tagged").await?, "team=blue;");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_leader_with_a_short_trash_time_spares_what_a_silent_server_wants_kept() -> Result<()> {
     // Server 1 keeps the default of a day.
     let mut cluster = start(3, "").await?;

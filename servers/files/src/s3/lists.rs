@@ -75,7 +75,7 @@ fn region(constraint: dto::BucketLocationConstraint) -> Option<String> {
 }
 
 /// Creates a bucket. Creating it again succeeds, as in S3's region us-east-1. The region is only
-/// stored, and has no effect on where the data is. Tags replace those that the bucket has.
+/// stored, and has no effect on where the data is. A bucket that has tags keeps them.
 pub(super) async fn create_bucket(
     node: &Node,
     request: S3Request<dto::CreateBucketInput>,
@@ -100,7 +100,7 @@ pub(super) async fn create_bucket(
     };
     node.agent.change(create).await?;
     // If this fails, the client gets an error, and its retry sets the tags.
-    if tags.is_some() {
+    if tags.is_some() && setting(node, &input.bucket, Setting::Tags).await?.is_none() {
         let tag = Change::Configure(input.bucket, Setting::Tags, tags);
         node.agent.change(tag).await?;
     }
