@@ -7,11 +7,12 @@ use anyhow::{Result, ensure};
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, Tiers, program};
+use crate::workspace::{self, Package};
 use crate::{
     bench, big_endian, boards, book, c_api, clients, compat, counts, course, coverage, deny,
     deploy, fuzz, ignored, lints, machines, mishaps, monitoring, mutation, other_systems, outside,
     playground, proof, release, s3_clients, scripts, simulate, size_report, style, templates,
-    upgrade, usable, workflows, workspace,
+    upgrade, usable, workflows,
 };
 
 /// One check of the repository.
@@ -405,7 +406,8 @@ fn grpc(context: &Context) -> Result<()> {
 fn bare_metal(context: &Context) -> Result<()> {
     let sysroot = Sysroot::prepare(context)?;
     let _reserved = Sysroot::reserve(context)?;
-    compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M0], |_| true)?;
+    let libraries = no_std_libraries(context)?;
+    compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M0], &libraries)?;
     alloc_is_absent(context, &sysroot)?;
     size_report::compare_memory(context, &sysroot)
 }
@@ -415,27 +417,34 @@ fn portability(context: &Context) -> Result<()> {
     other_systems::check(context)?;
     let sysroot = Sysroot::prepare(context)?;
     let _reserved = Sysroot::reserve(context)?;
-    compile_without_alloc(context, &sysroot, &sysroot::KINDS, |_| true)?;
-    let is_async = |name: &str| ASYNC_CRATES.contains(&name);
-    compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M4], is_async)?;
+    let mut libraries = no_std_libraries(context)?;
+    compile_without_alloc(context, &sysroot, &sysroot::KINDS, &libraries)?;
+    let of_firmware = ASYNC_CRATES.map(|name| workspace::find(context, name));
+    let of_firmware: Vec<_> = of_firmware.into_iter().collect::<Result<_>>()?;
+    compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M4], &of_firmware)?;
     // Features only add code, so without them the most limited CPU is enough.
     let mut poorest = sysroot.cargo(context, &["check", "--release", "--no-default-features"]);
     poorest.args(["--target", sysroot::CORTEX_M0]);
-    let mut libraries = workspace::libraries(context)?;
     // raft-c would turn on features of the crates below it.
-    libraries.retain(|library| library.is_no_std && library.name != "raft-c");
+    let c_api = workspace::find(context, "raft-c")?;
+    libraries.retain(|library| library.name != c_api.name);
     context.run(poorest.args(workspace::selection(&libraries)))
 }
 
-/// Checks the selected `no_std` libraries with every feature that does not need `std`.
+fn no_std_libraries(context: &Context) -> Result<Vec<Package>> {
+    let mut libraries = workspace::libraries(context)?;
+    libraries.retain(|library| library.is_no_std);
+    ensure!(!libraries.is_empty(), "no library declares `no_std`");
+    Ok(libraries)
+}
+
+/// Checks these `no_std` libraries with every feature that does not need `std`.
 fn compile_without_alloc(
     context: &Context,
     sysroot: &Sysroot,
     targets: &[&str],
-    is_selected: impl Fn(&str) -> bool,
+    libraries: &[Package],
 ) -> Result<()> {
-    let mut libraries = workspace::libraries(context)?;
-    libraries.retain(|library| library.is_no_std && is_selected(&library.name));
     let features = libraries.iter().flat_map(|library| {
         let turns_on_std = |name: &str| library.features[name].iter().any(|it| it == "std");
         let is_bare = move |name: &&String| *name != "std" && !turns_on_std(name);
@@ -445,7 +454,7 @@ fn compile_without_alloc(
     // Missing dependencies show before code generation, so a check proves as much as a build.
     // `--release` lets the firmware reuse the macros built here, where its features are the same.
     let mut cargo = sysroot.cargo(context, &["check", "--release"]);
-    cargo.args(features).args(workspace::selection(&libraries));
+    cargo.args(features).args(workspace::selection(libraries));
     context.run(cargo.args(targets.iter().flat_map(|target| ["--target", target])))?;
     println!(
         "   {} no_std libraries compile without alloc for {}",

@@ -12,6 +12,7 @@ mod logs;
 mod no_panic;
 mod secrets;
 mod seeds;
+mod selections;
 mod sockets;
 mod unrun_tests;
 
@@ -83,6 +84,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(logs::check(&files));
     findings.extend(secrets::check(&files));
     findings.extend(seeds::check(&files));
+    findings.extend(selections::check(&files)?);
     findings.extend(sockets::check(&files));
     findings.extend(unrun_tests::check(&files, &ignored::selections()));
     findings.extend(foreign_source::check(

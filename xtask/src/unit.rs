@@ -58,8 +58,7 @@ pub(crate) fn optimised(context: &Context, tiers: Tiers, words: &[&str]) -> Resu
 pub(crate) fn with_slow_tests(context: &Context, package: &str) -> Result<Vec<&'static str>> {
     let mut flags = vec![PROFILES];
     // Cargo refuses the features of a crate that the package does not depend on.
-    let is_marked = |it: &Package| it.name == package && has_marks(it);
-    if workspace::packages(context)?.iter().any(is_marked) {
+    if has_marks(&workspace::find(context, package)?) {
         flags.push(Tiers::QuickAndSlow.flag());
     }
     Ok(flags)

@@ -264,12 +264,6 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
     if has_boards {
         cargo.arg("--features=raft-driver/runner");
     }
-    // Optimising the released crates takes longer than the tests run.
-    for package in packages(&fs::read_to_string(source.join("Cargo.toml"))?)? {
-        cargo.arg(format!(
-            "--config=profile.dev.package.{package}.opt-level=0"
-        ));
-    }
     cargo.current_dir(&source).env("CARGO_TARGET_DIR", &home);
     // Today's build has compiled most third-party dependencies already.
     context.run(cargo.env("CARGO_BUILD_BUILD_DIR", &context.target))?;
@@ -290,15 +284,6 @@ fn copy_boards(context: &Context, source: &Path, program: &Path) -> Result<()> {
         fs::write(to, text)?;
     }
     Ok(())
-}
-
-/// The packages of a released workspace, which are named like their folders.
-fn packages(manifest: &str) -> Result<impl Iterator<Item = &str>> {
-    let list = manifest.split_once("\nmembers = [");
-    let list = list.and_then(|(_, rest)| rest.split_once(']'));
-    let (members, _) = list.context("the workspace lists no members")?;
-    let folders = members.split('"').skip(1).step_by(2);
-    Ok(folders.filter_map(|folder| folder.rsplit('/').next()))
 }
 
 /// Writes the sources of a release to `source`, ready to be built beside today's.
@@ -366,14 +351,6 @@ mod tests {
              [profile.dev]\ndebug = 2\n"
         );
         assert!(manifest_beside("0123456789", today, "no profiles").is_err());
-    }
-
-    #[test]
-    fn packages_are_named_like_their_folders() {
-        let manifest = "[workspace]\nmembers = [\"a\", \"examples/b\"]\nexclude = [\"c\"]\n";
-        assert!(packages(manifest).unwrap().eq(["a", "b"]));
-        let one_a_line = manifest.replace(", ", ",\n    # Examples.\n    ");
-        assert!(packages(&one_a_line).unwrap().eq(["a", "b"]));
     }
 
     #[test]

@@ -123,6 +123,12 @@ pub(crate) fn packages(context: &Context) -> Result<Vec<Package>> {
     read().context("cargo metadata printed an unknown format")
 }
 
+/// The member with this name. It is an error if there is none.
+pub(crate) fn find(context: &Context, name: &str) -> Result<Package> {
+    let package = packages(context)?.into_iter().find(|it| it.name == name);
+    package.with_context(|| format!("the workspace has no crate {name}"))
+}
+
 /// The members that CI tests together.
 pub(crate) fn tested(context: &Context) -> Result<Vec<Package>> {
     let mut packages = packages(context)?;
@@ -134,6 +140,7 @@ pub(crate) fn tested(context: &Context) -> Result<Vec<Package>> {
 pub(crate) fn libraries(context: &Context) -> Result<Vec<Package>> {
     let mut packages = packages(context)?;
     packages.retain(Package::is_library);
+    ensure!(!packages.is_empty(), "the workspace has no library");
     Ok(packages)
 }
 

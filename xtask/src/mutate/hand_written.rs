@@ -64,9 +64,7 @@ pub(super) fn verify(context: &Context, arguments: &Arguments) -> Result<()> {
 /// Selects all tests of a package, also those that a plain `cargo test` leaves out.
 fn targets(context: &Context, package: &str) -> Result<&'static [&'static str]> {
     // Cargo refuses a pattern that matches nothing.
-    let has_programs = workspace::packages(context)?
-        .iter()
-        .any(|it| it.name == package && !it.test_programs.is_empty());
+    let has_programs = !workspace::find(context, package)?.test_programs.is_empty();
     Ok(if has_programs {
         &["--lib", "--test=*"]
     } else {

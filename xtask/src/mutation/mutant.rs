@@ -156,6 +156,7 @@ pub(super) fn read(root: &Path, directory: &str) -> Result<(Vec<Mutant>, Vec<Str
         }
         mutants.push(mutant);
     }
+    ensure!(!mutants.is_empty(), "{directory} has no mutant");
     mutants.sort_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)));
     for pair in mutants.windows(2) {
         if pair[0].number == pair[1].number {

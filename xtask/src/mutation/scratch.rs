@@ -109,6 +109,10 @@ impl Copy {
             );
         }
         remove_others(&copy.source, &copy.source, &kept)?;
+        ensure!(
+            !protocol.is_empty() && !tests.is_empty(),
+            "the core crates have no sources or no tests"
+        );
         copy.subject = Subject {
             protocol: hash(&protocol),
             tests: hash(&tests),

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 
 use super::function;
 use super::page::Table;
@@ -156,6 +156,7 @@ fn defined(context: &Context, sources: &str) -> Result<BTreeMap<String, usize>> 
             }
         }
     }
+    ensure!(!defined.is_empty(), "{sources} has no public function");
     Ok(defined)
 }
 

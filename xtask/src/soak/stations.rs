@@ -5,7 +5,7 @@
 
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::simulator;
 use crate::ignored::{self, Selection};
@@ -205,6 +205,7 @@ fn test_programs(context: &Context, folder: &str) -> Result<Vec<Command>> {
     let words = ["test", "--lib", "--bins", "--test=*"];
     let mut cargo = unit::optimised(context, Tiers::QuickAndSlow, &words)?;
     let manifest = context.root.join(folder).join("Cargo.toml");
+    ensure!(manifest.exists(), "{folder} has no package");
     unit::test_programs(&mut cargo, |artifact| {
         artifact["manifest_path"].as_str() == manifest.to_str()
     })

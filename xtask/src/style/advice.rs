@@ -2,6 +2,8 @@
 
 use super::{File, numbered};
 
+/// Only developers read their messages.
+pub(super) const TOOLS: [&str; 2] = ["xtask/", "test-support/"];
 const VERBS: [&str; 4] = ["empty", "wipe", "delete", "erase"];
 const OBJECTS: [&str; 7] = [
     "its directory",
@@ -37,7 +39,7 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
 
 fn is_for_operators(path: &str) -> bool {
     let is_source = path.ends_with(".rs") && path.contains("/src/");
-    let is_tool = path.starts_with("xtask/") || path.starts_with("test-support/");
+    let is_tool = TOOLS.iter().any(|folder| path.starts_with(folder));
     (is_source || path.ends_with(".md")) && !is_tool
 }
 

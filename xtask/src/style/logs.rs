@@ -4,9 +4,9 @@
 use super::{File, numbered};
 use crate::source;
 
-const CHECKED: [&str; 2] = ["node-io/src/", "raft-driver/src/"];
+pub(super) const CHECKED: [&str; 2] = ["node-io/src/", "raft-driver/src/"];
 /// The macro itself, and code that runs on its caller's thread.
-const EXEMPT: [&str; 4] = [
+pub(super) const EXEMPT: [&str; 4] = [
     "node-io/src/log.rs",
     "raft-driver/src/node/",
     "raft-driver/src/runner",

@@ -20,7 +20,7 @@ const FIELDS: [&str; 2] = ["key: [u8; 32]", "keys: K,"];
 /// Types whose `Debug` shows their content.
 const PLAIN_TYPES: [&str; 4] = ["String", "str", "u8", "Bytes"];
 /// The only file that may call the PEM parser, whose errors quote their input.
-const PEM_READER: &str = "node-io/src/tls/pem.rs";
+pub(super) const PEM_READER: &str = "node-io/src/tls/pem.rs";
 /// Macros whose text goes to a log, an error or a panic.
 const MESSAGES: [&str; 17] = [
     "log",

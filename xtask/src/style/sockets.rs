@@ -4,7 +4,7 @@ use super::{File, contains_word, is_in_any, numbered, test_modules};
 use crate::source;
 
 /// The module itself, that for Unix sockets, and the tools that only developers run.
-const EXEMPT: [&str; 7] = [
+pub(super) const EXEMPT: [&str; 7] = [
     "node-io/src/local/",
     "node-io/src/net.rs",
     "node-io/src/net/",
