@@ -19,7 +19,7 @@ endif()
 # A symbolic link to this folder works, but a copy lacks the other crates.
 get_filename_component(source ${CMAKE_CURRENT_LIST_DIR} REALPATH)
 file(STRINGS ${source}/Cargo.toml needs_repository REGEX "^version.workspace")
-if(needs_repository AND NOT EXISTS ${source}/../raft-driver)
+if(needs_repository AND NOT EXISTS ${source}/../drivers/raft-driver)
   message(FATAL_ERROR "The folder raft-c needs the rest of Quorate's repository around it. Do not copy it: "
                       "add it where it is, with add_subdirectory, EXTRA_COMPONENT_DIRS or a symbolic link")
 endif()
@@ -71,7 +71,7 @@ target_include_directories(quorate INTERFACE ${CMAKE_CURRENT_LIST_DIR}/include)
 
 set(environment CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 CARGO_PROFILE_RELEASE_PANIC=abort)
 if(QUORATE_SMALL OR CONFIG_QUORATE_SMALL)
-  # The settings of raft-driver/small.toml, which an unpacked package of this folder lacks.
+  # The settings of drivers/raft-driver/small.toml, which an unpacked package of this folder lacks.
   list(APPEND environment QUORATE_SMALL=1 CARGO_PROFILE_RELEASE_OPT_LEVEL=z)
   list(APPEND cargo --config "target.'cfg(target_os = \"none\")'.rustflags=['-Cllvm-args=-inline-threshold=25']")
 else()

@@ -171,7 +171,7 @@
 //!   several times. Keep long commands and parts on the heap, as in [`HeapBytes`](crate::HeapBytes).
 //! - The fast path has three writes in sequence: the proposal, the answers and the commit.
 //! - A command waits for the earlier commands of its owner, so under load a few conflicts delay
-//!   many commands. `bench/README.md` in the repository has figures.
+//!   many commands. `tools/bench/README.md` in the repository has figures.
 //! - A command that depends on an instance of a dead member waits three or more timeouts. One that
 //!   depends on an instance of a slow member waits for its commit, or as long.
 //! - Members are trusted. A forged frame causes no panic, but can corrupt the state or block the

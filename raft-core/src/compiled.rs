@@ -16,7 +16,7 @@
 //! Features only add, so the two switches that leave out several parts at once are variables of the
 //! compiler's environment. They override the features, and no dependency can set them either.
 
-/// The small build, which `raft-driver/small.toml` selects.
+/// The small build, which `drivers/raft-driver/small.toml` selects.
 const SMALL: bool = is_set(option_env!("QUORATE_SMALL"));
 /// Only the async runner uses this crate, so what it never calls is left out. The CMake build of
 /// raft-c sets this.

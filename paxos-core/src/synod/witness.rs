@@ -33,7 +33,7 @@ use crate::durable::{ForeignTicket, Ticket, Write};
 /// 5. Witnesses alone are not a phase 2 quorum. So the full members, if all are up, can find any
 ///    chosen value without a witness.
 ///
-/// Mutation tests in `simulator/museum` check that breaking any of the first four rules is
+/// Mutation tests in `tools/simulator/museum` check that breaking any of the first four rules is
 /// detected. A test checks the fifth for all groups of five.
 ///
 /// # Availability

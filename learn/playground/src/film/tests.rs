@@ -51,7 +51,8 @@ fn an_exported_situation_shows_the_same_logs_and_links_or_says_where_it_ends() {
 
 #[test]
 fn every_scenario_of_the_simulator_can_be_played_back() {
-    let stories = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../simulator/tests/scenarios");
+    let stories =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tools/simulator/tests/scenarios");
     let mut seen = 0;
     for entry in fs::read_dir(stories).unwrap() {
         let text = fs::read_to_string(entry.unwrap().path()).unwrap();

@@ -1,0 +1,309 @@
+//! Measures the flash, RAM and stack that the core crates use, and checks that they cannot panic.
+//!
+//! A *piece* is a program that only references a list of functions, linked with dead code removed.
+//! Its cost is its size minus that of an empty program: code, constants and compiler builtins.
+//!
+//! The panic handler calls an undefined symbol. So a piece links only if the compiler has removed
+//! every path to a panic, which proves that its functions cannot panic for any arguments.
+//!
+//! The stack size is that of the deepest call chain from one of the functions, read from the
+//! machine code. Recursion and indirect calls have no bound and are refused. Interrupts are not
+//! included.
+
+use std::iter;
+use std::path::PathBuf;
+
+use anyhow::{Result, anyhow, ensure};
+
+use super::function;
+use super::mirror::Mirror;
+use super::page::{AT_LEAST, Table, figure};
+use super::pieces::{Piece, piece, pieces};
+use super::program::{Functions, Size};
+use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
+use crate::tools::{self, Context};
+
+pub(super) const TARGETS: [&str; 2] = [CORTEX_M0, CORTEX_M4];
+const MEANING: &str = "\
+Bytes. RAM is the state itself, on the target where it takes more. Flash is the code and the constants of all functions in a
+row, helpers for 64-bit arithmetic included: those that one usually needs, and in a row of their own the rest. Stack is what a
+call takes at most, with all that it calls; the last column says which call. None of the functions can panic, whatever its
+arguments: `tools/xtask/src/size_report/pieces` lists them.";
+/// The list of functions in a program.
+const TABLE: &str = "FUNCTIONS";
+
+/// The compiler flag that a minimal build adds to leave out optional code.
+const LEFT_OUT: &str = ", '--cfg=raft_core_no_lanes'";
+
+const MANIFEST: &str = r#"[package]
+name = "pieces"
+edition = "2024"
+[dependencies]
+quorum.path = "../quorum"
+clocks = { path = "../clocks", default-features = false }
+hashring = { path = "../hashring", optional = true }
+membership-core = { path = "../algorithms/membership-core", optional = true }
+resilience-core = { path = "../algorithms/resilience-core", optional = true, features = ["atomic"] }
+coordination-core = { path = "../algorithms/coordination-core", optional = true, features = ["lock", "paxos", "saga", "election", "deadlock"] }
+replication-core = { path = "../algorithms/replication-core", optional = true, features = ["crdt", "reconcile", "quorum_register", "chain", "causal"] }
+raft-core = { path = "../raft-core", features = ["status"], default-features = false }
+paxos-core = { path = "../paxos-core", optional = true, features = ["egalitarian"] }
+paxos-driver = { path = "../drivers/paxos-driver", optional = true, features = ["flash"] }
+pbft-core = { path = "../algorithms/pbft-core", optional = true }
+pbft-driver = { path = "../drivers/pbft-driver", optional = true }
+raft-driver = { path = "../drivers/raft-driver", features = ["flash"], default-features = false }
+flashlog.path = "../io/flashlog"
+links = { path = "../io/links", optional = true, features = ["fragments", "sealed"] }
+replication-driver = { path = "../drivers/replication-driver", optional = true }
+chains = { path = "../learn/chains", optional = true }
+embedded-storage = "0.3"
+[features]
+# Only Raft is measured without these, so the others are not built a second time.
+default = [
+  "raft-core/default", "raft-driver/default",
+  "clocks/lamport", "clocks/vector", "clocks/version", "clocks/itc", "clocks/hybrid", "clocks/bounded", "clocks/sync", "clocks/atomic", "clocks/trace",
+  "hashring", "membership-core", "resilience-core", "coordination-core", "replication-core", "paxos-core", "paxos-driver", "pbft-core", "pbft-driver", "links", "replication-driver", "chains",
+]
+"#;
+
+const PROGRAM: &str = r#"#![no_std]
+#![no_main]
+#![allow(unused_imports, dead_code)]
+use PACKAGE::*;
+use core::hint::black_box;
+use core::sync::atomic::AtomicU8;
+
+/// As functions in the list may call it.
+type State = TYPE;
+ITEMS
+
+/// As much memory as the state takes.
+static STATE: [AtomicU8; size_of::<TYPE>()] = [const { AtomicU8::new(0) }; size_of::<TYPE>()];
+
+struct Function(*const ());
+// SAFETY: nobody calls it.
+unsafe impl Sync for Function {}
+
+#[unsafe(no_mangle)]
+static FUNCTIONS: [Function; COUNT] = [LISTED];
+
+#[unsafe(no_mangle)]
+extern "C" fn _start() {
+    black_box((&STATE, &FUNCTIONS));
+}
+
+unsafe extern "C" {
+    fn a_panic_is_reachable() -> !;
+}
+
+#[panic_handler]
+fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
+    // SAFETY: there is no such function, so there is no such call.
+    unsafe { a_panic_is_reachable() }
+}
+"#;
+
+/// The empty program, which is the baseline for all pieces.
+const NOTHING: Piece = piece("core", "u8", &[]);
+
+/// The negative control: this piece must fail to link.
+const CAN_PANIC: Piece = Piece {
+    functions: &["(|bytes| bytes[3]) as fn(&[u8]) -> u8"],
+    ..NOTHING
+};
+
+/// The control for the stack analysis: a frame of at least 1,000 bytes, and two functions with
+/// unbounded stacks, all of which it must recognise.
+const DEPTHS: Piece = Piece {
+    functions: &[
+        "(|byte| black_box([byte; 1_000])[0]) as fn(u8) -> u8",
+        "{ fn again(byte: u8) -> u8 { black_box(if black_box(byte) == 0 { 0 } else { again(byte) }) } again }",
+        "(|call| black_box(call())) as fn(fn() -> u8) -> u8",
+    ],
+    ..NOTHING
+};
+
+/// Links every piece for some of the [`TARGETS`], and reads its sizes. The cells of another target
+/// stay empty.
+///
+/// # Errors
+///
+/// A piece does not build, can panic, or has a stack without a limit.
+pub(super) fn measure(context: &Context, sysroot: &Sysroot, targets: &[&str]) -> Result<Table> {
+    let mirror = Mirror::new(context, "pieces", &["pieces"])?;
+    mirror.0.write("pieces/Cargo.toml", MANIFEST)?;
+    for (index, piece) in [NOTHING, DEPTHS].iter().chain(pieces()).enumerate() {
+        mirror.0.write(
+            &format!("pieces/src/bin/piece-{index}.rs"),
+            &piece.program(),
+        )?;
+    }
+    let bare = (2..)
+        .zip(pieces())
+        .filter(|(_, piece)| piece.is_bare)
+        .map(|(index, _)| format!("--bin=piece-{index}"));
+    let bare: Vec<_> = iter::once("--no-default-features".into())
+        .chain(bare)
+        .collect();
+    for arguments in [&[][..], &bare] {
+        let (success, output) = build(context, sysroot, &mirror, targets, arguments)?;
+        let has_failed = |index: &u32| output.contains(&format!("(bin \"piece-{index}\") due to"));
+        let failed = (2..).zip(pieces()).filter(|(index, _)| has_failed(index));
+        let failed: Vec<_> = failed.map(|(_, piece)| piece.state).collect();
+        ensure!(
+            success,
+            "{output}\nThese do not build, or can panic: {failed:?}"
+        );
+    }
+
+    for target in targets {
+        let (functions, listed) = Functions::read(&program(context, target, 1), TABLE)?;
+        let depths: Vec<_> = listed.iter().map(|at| functions.depth(*at)).collect();
+        ensure!(
+            matches!(depths[..], [Ok(1_000..1_100), Err(_), Err(_)]),
+            "{target}: the stack is misread: {depths:?}"
+        );
+    }
+    let columns = [
+        "crate",
+        "piece",
+        "RAM",
+        "Cortex-M0: flash",
+        "stack",
+        "Cortex-M4F: flash",
+        "stack",
+        "deepest call",
+    ];
+    let mut rows = vec![columns.map(str::to_owned).to_vec()];
+    for (index, piece) in (2..).zip(pieces()) {
+        let [small, large] = TARGETS.map(|target| {
+            let price = || piece.price(context, target, index);
+            targets.contains(&target).then(price).transpose()
+        });
+        let (small, large) = (small?, large?);
+        let mut row = vec![
+            piece.package.to_owned(),
+            format!("`{}`{}", piece.state, piece.note),
+        ];
+        let ram = small.iter().chain(&large).map(|it| it.ram).max();
+        let bound = if targets == TARGETS { "" } else { AT_LEAST };
+        row.push(format!("{bound}{}", figure(ram.unwrap_or_default())));
+        for price in [small, large] {
+            let sizes = price.map(|it| [it.flash, it.stack].map(figure));
+            row.extend(sizes.unwrap_or_default());
+        }
+        row.push(small.map_or(String::new(), |it| format!("`{}`", it.deepest)));
+        rows.push(row);
+    }
+
+    mirror
+        .0
+        .write("pieces/src/bin/piece-0.rs", &CAN_PANIC.program())?;
+    let (success, output) = build(context, sysroot, &mirror, targets, &[])?;
+    ensure!(
+        !success,
+        "a function that can panic was linked, so the check is vacuous"
+    );
+    ensure!(
+        output.contains("a_panic_is_reachable"),
+        "the negative control failed for another reason:\n{output}"
+    );
+    println!(
+        "   none of {} pieces can panic; negative control: what can does not link",
+        pieces().count()
+    );
+    Ok(Table {
+        heading: "Memory",
+        meaning: MEANING,
+        rows,
+    })
+}
+
+/// What a piece takes, in bytes.
+#[derive(Clone, Copy)]
+struct Price {
+    flash: u64,
+    ram: u64,
+    stack: u64,
+    /// The function that takes most of the stack.
+    deepest: &'static str,
+}
+
+impl Piece {
+    fn program(&self) -> String {
+        let value = |function: &&str| match function::method(function) {
+            Some(_) => format!("<{}>::{function}", self.state),
+            None => function.to_string(),
+        };
+        let listed = self.functions.iter().map(value);
+        let listed: String = listed
+            .map(|function| format!("Function({function} as *const ()),"))
+            .collect();
+        PROGRAM
+            .replace("PACKAGE", &self.package.replace('-', "_"))
+            .replace("TYPE", self.state)
+            .replace("COUNT", &self.functions.len().to_string())
+            .replace("LISTED", &listed)
+            .replace("ITEMS", self.items)
+    }
+
+    /// Of the program with this number.
+    fn price(&self, context: &Context, target: &str, index: usize) -> Result<Price> {
+        let nothing = Size::of(&program(context, target, 0))?;
+        let program = program(context, target, index);
+        let size = Size::of(&program)?;
+        let (functions, listed) = Functions::read(&program, TABLE)?;
+        ensure!(
+            listed.len() == self.functions.len(),
+            "{}: functions are missing",
+            self.state
+        );
+        let mut price = Price {
+            // The table of functions does not count.
+            flash: size
+                .flash
+                .saturating_sub(nothing.flash + 4 * listed.len() as u64),
+            ram: size.ram,
+            stack: 0,
+            deepest: "",
+        };
+        ensure!(price.flash > 0, "{}: nothing was linked", self.state);
+        for (function, address) in self.functions.iter().zip(listed) {
+            let depth = functions
+                .depth(address)
+                .map_err(|why| anyhow!("{function}: {why}"))?;
+            if u64::from(depth) >= price.stack {
+                price.stack = depth.into();
+                price.deepest = function::name(function);
+            }
+        }
+        Ok(price)
+    }
+}
+
+fn program(context: &Context, target: &str, index: usize) -> PathBuf {
+    let directory = context.target.join("bare-metal").join(target);
+    directory.join(format!("release/piece-{index}"))
+}
+
+/// Whether all programs can be linked, and what the compiler said.
+fn build(
+    context: &Context,
+    sysroot: &Sysroot,
+    mirror: &Mirror,
+    targets: &[&str],
+    arguments: &[String],
+) -> Result<(bool, String)> {
+    let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "pieces"]);
+    cargo.arg("--keep-going").args(arguments);
+    cargo.args(targets.iter().flat_map(|target| ["--target", target]));
+    // Emitting frame sizes needs an unstable compiler flag.
+    let mut flags = "'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'".to_owned();
+    if !arguments.is_empty() {
+        flags += LEFT_OUT;
+    }
+    cargo.arg("--config");
+    cargo.arg(format!("target.'cfg(not(unix))'.rustflags=[{flags}]"));
+    cargo.env("RUSTC_BOOTSTRAP", "1");
+    tools::capture(&mut cargo)
+}
