@@ -83,12 +83,12 @@ jobs:
       - run: cargo test-core
       # The package all-features turns on the features of the others.
       - run: >-
-          cargo test-all --no-fail-fast -p all-features -p paxos-driver
-          -p quorum -p clocks -p hashring -p membership-core -p resilience-core
-          -p coordination-core -p replication-core -p raft-core -p paxos-core -p pbft-core
-          -p replication-driver -p pbft-driver -p flashlog -p links -p node-io -p proof-kit
-      - run: cargo test-all -p all-features -p raft-driver --lib
-      - run: cargo test-all -p all-features -p raft-driver --doc
+          cargo test-all --no-fail-fast -p all-features -p quorate-paxos-driver
+          -p quorate-quorum -p quorate-clocks -p quorate-hashring -p quorate-membership-core -p quorate-resilience-core
+          -p quorate-coordination-core -p quorate-replication-core -p quorate-raft-core -p quorate-paxos-core -p quorate-pbft-core
+          -p quorate-replication-driver -p quorate-pbft-driver -p quorate-flashlog -p quorate-links -p quorate-node-io -p quorate-proof-kit
+      - run: cargo test-all -p all-features -p quorate-raft-driver --lib
+      - run: cargo test-all -p all-features -p quorate-raft-driver --doc
       # These tests copy and move whole data directories, which open files prevent on Windows.
       - if: runner.os == 'macOS'
-        run: cargo test-all -p all-features -p raft-driver --test all
+        run: cargo test-all -p all-features -p quorate-raft-driver --test all

@@ -32,7 +32,7 @@
 //! every policy. *Same node* is the fraction that went to the node that had served the same key
 //! before.
 //!
-//! `cargo test-all -p hashring --test properties balance::table` checks these figures.
+//! `cargo test-all -p quorate-hashring --test properties balance::table` checks these figures.
 //!
 //! | policy | alike | ten balancers | one slow | weights say so | failed | same node |
 //! |---|---|---|---|---|---|---|

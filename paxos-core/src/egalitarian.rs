@@ -7,7 +7,7 @@
 //! up, and there is no election.
 //!
 //! ```sh
-//! cargo add --path "$QUORATE/paxos-core" --features egalitarian,_quorate
+//! cargo add --path "$QUORATE/paxos-core" --features egalitarian
 //! ```
 //!
 //! Each node holds the replicated state itself, and takes care of snapshots, compaction and

@@ -143,7 +143,7 @@
 //!
 //! A reply takes `4 + ANSWER_BYTES` bytes, rounded up to a multiple of two. A session takes 32
 //! bytes plus `OUTSTANDING` replies, rounded up to a multiple of eight, and the table adds eight
-//! bytes (`cargo test -p raft-core --test all session -- --nocapture`).
+//! bytes (`cargo test -p quorate-raft-core --test all session -- --nocapture`).
 //!
 //! [`Sessions::begin`] does a binary search and visits at most `OUTSTANDING` replies.
 //! [`Sessions::register`] is linear in the number of sessions, and [`Sessions::restore`] is

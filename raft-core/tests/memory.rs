@@ -1,5 +1,5 @@
-//! How much RAM a node takes besides its log window: `cargo test -p raft-core --test all memory --
-//! --nocapture`.
+//! How much RAM a node takes besides its log window: `cargo test -p quorate-raft-core --test all
+//! memory -- --nocapture`.
 
 use raft_core::Raft;
 

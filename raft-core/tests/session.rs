@@ -385,7 +385,7 @@ fn ledger<const S: usize, const K: usize, const A: usize>() -> usize {
     bytes
 }
 
-/// The sizes that the module documents: `cargo test -p raft-core --test all session --
+/// The sizes that the module documents: `cargo test -p quorate-raft-core --test all session --
 /// --nocapture`.
 #[test]
 fn tables_fit_their_budget() {

@@ -1,6 +1,7 @@
 //! Misuse that must not compile. The first line of each file says what it tries.
 //!
-//! To regenerate the expected errors: `TRYBUILD=overwrite cargo test-all -p raft-core --test ui`.
+//! To regenerate the expected errors: `TRYBUILD=overwrite cargo test-all -p quorate-raft-core
+//! --test ui`.
 
 #[macro_use]
 extern crate test_tiers;

@@ -1,6 +1,6 @@
 //! Leader election among three programs, on a lock table.
 //!
-//! Run it with `cargo run -p coordination-core --example leader --features lock`.
+//! Run it with `cargo run -p quorate-coordination-core --example leader --features lock`.
 //!
 //! This is ZooKeeper's recipe: each candidate adds an ephemeral entry to a queue. The first one
 //! leads, and each watches only its predecessor, so a leader's failure wakes just one candidate.

@@ -1,6 +1,6 @@
 //! Shows whether a transaction blocks when its coordinator crashes.
 //!
-//! Run it with `cargo run -p coordination-core --example paxos_commit --features paxos`.
+//! Run it with `cargo run -p quorate-coordination-core --example paxos_commit --features paxos`.
 //!
 //! Two banks vote yes on a payment. The first coordinator crashes, after a different number of
 //! messages in each run. With one coordinator this is two-phase commit, and the banks may be left

@@ -5,8 +5,8 @@
 //! the middle of writes, and operators force and forget transactions. Then the faults stop, and
 //! every transaction has to end.
 //!
-//! `cargo test --release -p coordination-core --all-features --test all commit_soak -- --ignored`
-//! runs 10 million schedules of each kind. `SCHEDULES` and `FIRST_SEED` choose others.
+//! `cargo test --release -p quorate-coordination-core --all-features --test all commit_soak --
+//! --ignored` runs 10 million schedules of each kind. `SCHEDULES` and `FIRST_SEED` choose others.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -473,7 +473,7 @@ pub(crate) fn check(
         if let Err(invariant) = run(seed, &mut cases) {
             panic!(
                 "{kind} violates {invariant}. Replay: FIRST_SEED={seed} SCHEDULES=1 cargo test-all \
-                 -p coordination-core --all-features --test all commit_soak -- --ignored"
+                 -p quorate-coordination-core --all-features --test all commit_soak -- --ignored"
             );
         }
     }

@@ -457,7 +457,7 @@ fn a_fence_needs_its_mark_too() {
 
 /// Checks all invariants with clocks within their bound, and fencing with arbitrary clocks.
 #[test]
-#[ignore = "200 million events: cargo test --release -p coordination-core --all-features million -- --ignored"]
+#[ignore = "200 million events: cargo test --release -p quorate-coordination-core --all-features million -- --ignored"]
 fn no_two_use_the_resource_in_a_hundred_million_events() {
     let any_clocks = Options {
         fault: Fault::ClocksRunAway,

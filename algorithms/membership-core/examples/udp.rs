@@ -1,9 +1,9 @@
 //! A SWIM group over UDP. Run these in separate terminals:
 //!
 //! ```text
-//! cargo run -p membership-core --example udp -- 127.0.0.1:7001
-//! cargo run -p membership-core --example udp -- 127.0.0.1:7002 127.0.0.1:7001
-//! cargo run -p membership-core --example udp -- 127.0.0.1:7003 127.0.0.1:7001
+//! cargo run -p quorate-membership-core --example udp -- 127.0.0.1:7001
+//! cargo run -p quorate-membership-core --example udp -- 127.0.0.1:7002 127.0.0.1:7001
+//! cargo run -p quorate-membership-core --example udp -- 127.0.0.1:7003 127.0.0.1:7001
 //! ```
 //!
 //! Stop one with Ctrl-C, or suspend it with Ctrl-Z and resume it with `fg`. It suspects no peer

@@ -1,6 +1,6 @@
 //! A chain whose membership a Raft group manages.
 //!
-//! Run it with `cargo run -p replication-core --example chain --features chain,serde`.
+//! Run it with `cargo run -p quorate-replication-core --example chain --features chain,serde`.
 //!
 //! Three hosts each run a member of the chain and a member of the Raft group. The head is cut off,
 //! and does not know that the others replace it. It commits nothing and answers no read. When it is

@@ -1,4 +1,5 @@
-//! A client of a server that fails: `cargo run -p resilience-core --example failing_server`.
+//! A client of a server that fails: `cargo run -p quorate-resilience-core --example
+//! failing_server`.
 //!
 //! The server is a thread of this program. It answers two requests, hangs for a second while still
 //! accepting connections, and then recovers. Each output line shows a call's outcome and duration.

@@ -126,7 +126,7 @@ fn sizes_are_those_of_the_page() {
          All memory of `clocks` is inside its values: nothing allocates, and nothing grows. This is how many bytes each takes on a\n\
          64-bit target, the larger ones for 8 processes or 4 servers; the documentation of a type says what it depends\n\
          on. The [size report](size-report.md) has some of them on a Cortex-M0.\n\n\
-         `UPDATE=1 cargo test -p clocks --features sync,itc,version,atomic,trace sizes_are` writes this page.\n\n\
+         `UPDATE=1 cargo test -p quorate-clocks --features sync,itc,version,atomic,trace sizes_are` writes this page.\n\n\
          | structure | bytes |\n|---|---:|\n",
     );
     for (structure, bytes) in STRUCTURES.iter().chain(&STORAGES) {

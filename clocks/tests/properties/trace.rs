@@ -63,8 +63,8 @@ fn recorded<W: Clone>(history: &history::History, what: &W) -> Vec<Event<W, 4>> 
     }))
 }
 
-/// A sensor reports to a logger through a relay. `UPDATE=1 cargo test -p clocks --features trace
-/// happens_before` regenerates `happens_before.svg` from these events.
+/// A sensor reports to a logger through a relay. `UPDATE=1 cargo test -p quorate-clocks --features
+/// trace happens_before` regenerates `happens_before.svg` from these events.
 fn example() -> Vec<Event<&'static str, 3>> {
     stamped([
         (0, None, false, "wakes"),

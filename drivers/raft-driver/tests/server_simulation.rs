@@ -254,7 +254,7 @@ fn the_engine_keeps_its_invariants_under_faults() {
             Ok(reached) => (reached.0.into_iter()).for_each(|(case, n)| coverage.add(case, n)),
             Err(_) => {
                 eprintln!(
-                    "replay: SEED={seed} cargo test-all -p raft-driver --test {} the_engine_keeps\n",
+                    "replay: SEED={seed} cargo test-all -p quorate-raft-driver --test {} the_engine_keeps\n",
                     env!("CARGO_CRATE_NAME")
                 );
                 failed.push(seed);

@@ -196,7 +196,7 @@ fn a_service_technician_loses_no_write_and_stops_no_healthy_device() {
     let all = harness::soak::seeds(0..number("SEEDS").unwrap_or(8));
     let mut reached = Reached::new();
     for seed in number("SEED").map_or(all, |it| it..it + 1) {
-        println!("replay: SEED={seed} cargo test-all -p replication-driver technician");
+        println!("replay: SEED={seed} cargo test-all -p quorate-replication-driver technician");
         let mut group = Group {
             world: Rc::default(),
             random: Jitter::new(seed),

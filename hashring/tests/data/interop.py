@@ -3,7 +3,7 @@
     apt-get install default-jdk-headless libspymemcached-java nutcracker redis-server
     pip install cassandra-driver confluent-kafka kafka-python redis uhashring
     python3 interop.py 100000 > /tmp/interop.txt
-    INTEROP=/tmp/interop.txt cargo test -p hashring interop
+    INTEROP=/tmp/interop.txt cargo test -p quorate-hashring interop
 """
 
 import contextlib

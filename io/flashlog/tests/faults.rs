@@ -212,7 +212,7 @@ pub(crate) fn for_each_seed(seeds: u64, mut test: impl FnMut(&[u8])) {
     let all = harness::soak::seeds(1..number("SEEDS").unwrap_or(seeds) + 1);
     for seed in number("SEED").map_or(all, |seed| seed..seed + 1) {
         let _case = Case(format!(
-            "SEED={seed} cargo test-all -p flashlog random_histories"
+            "SEED={seed} cargo test-all -p quorate-flashlog random_histories"
         ));
         let mut state: u64 = seed;
         let mut byte = || {

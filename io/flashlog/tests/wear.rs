@@ -1,7 +1,8 @@
 //! The flash wear that a node's records cause, in this journal and in a queue of
 //! `sequential-storage`.
 //!
-//! `cargo test-all -p flashlog --test all wear -- --nocapture` prints the table of the README.
+//! `cargo test-all -p quorate-flashlog --test all wear -- --nocapture` prints the table of the
+//! README.
 
 use std::cell::RefCell;
 use std::rc::Rc;

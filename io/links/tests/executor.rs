@@ -44,7 +44,7 @@ pub(crate) fn each_seed(count: u64, mut test: impl FnMut(u64)) {
     let chosen = std::env::var("SEED").ok();
     let chosen = chosen.map(|seed| seed.parse::<u64>().expect("a number"));
     for seed in chosen.map_or(harness::soak::seeds(0..count), |seed| seed..seed + 1) {
-        println!("replay: SEED={seed} cargo test-all -p links");
+        println!("replay: SEED={seed} cargo test-all -p quorate-links");
         test(seed);
     }
 }

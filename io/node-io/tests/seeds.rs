@@ -22,7 +22,10 @@ pub(crate) fn each_seed(count: u64, mut test: impl FnMut(u64)) {
         fn drop(&mut self) {
             let thread = std::thread::current();
             if let (true, Some(name)) = (std::thread::panicking(), thread.name()) {
-                println!("replay: SEED={} cargo test-all -p node-io {name}", self.0);
+                println!(
+                    "replay: SEED={} cargo test-all -p quorate-node-io {name}",
+                    self.0
+                );
             }
         }
     }

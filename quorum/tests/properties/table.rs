@@ -1,6 +1,6 @@
 //! The manual's table of all systems is what the crate computes.
 //!
-//! `UPDATE=1 cargo test -p quorum --test properties table` regenerates it.
+//! `UPDATE=1 cargo test -p quorate-quorum --test properties table` regenerates it.
 
 use std::fmt::Write as _;
 

@@ -1,7 +1,7 @@
 //! A complete driver for `Raft`: storage, restarts, snapshots under writes and changes of members.
 //!
-//! Run it with `cargo run -p raft-core --example event_loop`. `cluster.rs` stands in for the
-//! sockets, the clock and the clients. `raft_tokio.rs` runs the same node as a real process.
+//! Run it with `cargo run -p quorate-raft-core --example event_loop`. `cluster.rs` stands in for
+//! the sockets, the clock and the clients. `raft_tokio.rs` runs the same node as a real process.
 
 mod cluster;
 mod node;

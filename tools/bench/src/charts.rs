@@ -1,4 +1,5 @@
-//! Draws the charts in `tools/bench/charts` from the Markdown tables, so each figure has a single source.
+//! Draws the charts in `tools/bench/charts` from the Markdown tables, so each figure has a single
+//! source.
 
 mod draw;
 mod page;

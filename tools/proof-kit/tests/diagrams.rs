@@ -1,5 +1,5 @@
-//! Diagrams of traces. `UPDATE=1 cargo test -p proof-kit --test all diagrams` rewrites `lock.svg`;
-//! check it by eye.
+//! Diagrams of traces. `UPDATE=1 cargo test -p quorate-proof-kit --test all diagrams` rewrites
+//! `lock.svg`; check it by eye.
 
 use std::fs;
 use std::path::Path;

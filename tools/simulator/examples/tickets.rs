@@ -2,7 +2,7 @@
 //! and with Byzantine input.
 //!
 //! ```text
-//! cargo run --release -p simulator --example tickets
+//! cargo run --release -p quorate-simulator --example tickets
 //! ```
 
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! The simulator's subcommands: `cargo run --release -p simulator -- --help`.
+//! The simulator's subcommands: `cargo run --release -p quorate-simulator -- --help`.
 
 mod command;
 

@@ -1,9 +1,9 @@
 //! The checkers for mutation testing with hand-written mutants, and how soon each detects a bug.
 //!
-//! A check that has never failed proves nothing. `tools/simulator/museum` therefore holds mutants of the
-//! protocol and of this harness. `cargo xtask mutation` builds a copy of the workspace that contains
-//! them all, and runs every [`Checker`] on each. The checkers know nothing about the mutants: they
-//! look for any bug in the code that they were built with.
+//! A check that has never failed proves nothing. `tools/simulator/museum` therefore holds mutants
+//! of the protocol and of this harness. `cargo xtask mutation` builds a copy of the workspace that
+//! contains them all, and runs every [`Checker`] on each. The checkers know nothing about the
+//! mutants: they look for any bug in the code that they were built with.
 //!
 //! As a control, every checker must find nothing in the unmutated code.
 

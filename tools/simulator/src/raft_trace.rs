@@ -1,7 +1,7 @@
 //! Writes what simulated Raft nodes do, for the checker that is built from the proved model.
 //!
-//! The checker is `tools/proof/Raft/Check.lean` in the repository. The trace holds only what a driver
-//! sees: a node's inputs, its messages and writes, and its public accessors.
+//! The checker is `tools/proof/Raft/Check.lean` in the repository. The trace holds only what a
+//! driver sees: a node's inputs, its messages and writes, and its public accessors.
 //!
 //! A run begins with `seed S`, and the trace ends with `end`. Every other line is one step: a word,
 //! the node, and numbers. Each incarnation is a node, numbered from 1, and 0 means none. A set of

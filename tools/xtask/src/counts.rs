@@ -1,4 +1,5 @@
-//! Counts the instructions and system calls of a write, and compares them with `tools/bench/README.md`.
+//! Counts the instructions and system calls of a write, and compares them with
+//! `tools/bench/README.md`.
 //!
 //! The programs are those of the optimised build, and run under callgrind. Their counts repeat on a
 //! busy machine because [`measure`] leaves nothing to timers, disks or the scheduler.

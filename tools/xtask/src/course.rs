@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use crate::book::blocks;
 use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, Tiers};
+use crate::workspace;
 
 const PAGE: &str = "learn/curriculum.md";
 /// The file into which students write the page's block of text.
@@ -123,7 +124,7 @@ fn call(command: &str) -> Option<Call<'_>> {
         behind("--bin")
             .chain(behind("-p"))
             .next()
-            .map(PathBuf::from)
+            .map(|name| workspace::without_prefix(name).into())
     })?;
     cargo
         .starts_with("cargo run ")

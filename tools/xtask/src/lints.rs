@@ -39,7 +39,7 @@ pub(crate) fn clippy(context: &Context) -> Result<()> {
 pub(crate) fn other_configurations(context: &Context) -> Result<()> {
     let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
     // With default features. Apart from the core crates, no other crate would differ.
-    context.run(&mut check(&["--lib", "-p", "raft-driver"]))?;
+    context.run(&mut check(&["--lib", "-p", "quorate-raft-driver"]))?;
     context.run(
         check(&["--lib", "--no-default-features"]).args(CORE_CRATES.map(workspace::package_flag)),
     )

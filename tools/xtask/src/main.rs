@@ -131,7 +131,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "release",
-        what: "every library as a package quorate-NAME, ready for `cargo publish`: VERSION",
+        what: "the checks before `cargo publish`, and every library as a package: VERSION",
         run: release::main,
     },
     Command {

@@ -1,4 +1,5 @@
-//! The mishap table of docs/appendix/mishaps.md. The harness is the program `tools/test-support/mishaps`.
+//! The mishap table of docs/appendix/mishaps.md. The harness is the program
+//! `tools/test-support/mishaps`.
 
 use std::process::Command;
 

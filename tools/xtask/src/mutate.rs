@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use crate::mutation::Mutant;
 use crate::steps::{CENTRAL_CRATES, DRIVER_CRATES};
 use crate::tools::{self, Context};
-use crate::workspace::crate_name;
+use crate::workspace::{crate_name, without_prefix};
 use build::{Build, package_of};
 use suite::{Suite, Verdict};
 
@@ -78,7 +78,7 @@ impl Arguments {
                 "--list" => arguments.lists = true,
                 "--hand-written" => arguments.is_hand_written = true,
                 flag if flag.starts_with('-') => bail!("{flag}? {USAGE}"),
-                name => arguments.packages.push(name.to_owned()),
+                name => arguments.packages.push(without_prefix(name).to_owned()),
             }
         }
         Ok(arguments)

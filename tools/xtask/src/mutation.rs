@@ -1,10 +1,10 @@
 //! Mutation testing with hand-written mutants: `cargo xtask mutation`.
 //!
-//! A check that has never failed proves nothing. Each mutant in `tools/simulator/museum` removes one rule
-//! of the protocol or of the test harness. All are applied to a copy of the workspace, where each
-//! mutated function selects its mutant at run time. So one build serves them all, and the sources
-//! need no markers. Every checker runs against every mutant, and a checker that misses a mutant is
-//! distinguished from one that cannot detect it.
+//! A check that has never failed proves nothing. Each mutant in `tools/simulator/museum` removes
+//! one rule of the protocol or of the test harness. All are applied to a copy of the workspace,
+//! where each mutated function selects its mutant at run time. So one build serves them all, and
+//! the sources need no markers. Every checker runs against every mutant, and a checker that misses
+//! a mutant is distinguished from one that cannot detect it.
 
 mod compose;
 mod findings;

@@ -51,7 +51,7 @@ fn type_check(context: &Context) -> Result<()> {
     context.run(check("--all-targets").args(["-p", "demo"]))?;
     context.run(check("--all-targets").args(unit::core_selection(context)?))?;
     // The feature `tls` needs a C compiler for each system.
-    context.run(check("--lib").args(["-p", "node-io", "--features=tcp,testing,tokio"]))?;
+    context.run(check("--lib").args(["-p", "quorate-node-io", "--features=tcp,testing,tokio"]))?;
     let targets = CHECKED.join(" and ");
     println!("   the demo, `cargo test-core` and node-io compile for {targets}");
     Ok(())

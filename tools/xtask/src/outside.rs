@@ -2,7 +2,7 @@
 //!
 //! In a project outside the repository, the README's `cargo add` lines are run and its first example
 //! is pasted. That is done with each library taken from a checkout, from a git URL, and from a local
-//! registry with the packages of a release. The libraries are found by [`workspace::libraries`], not
+//! registry with their packages. The libraries are found by [`workspace::libraries`], not
 //! listed here.
 
 mod package;
@@ -16,19 +16,15 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::release;
 use crate::tools::{self, Context, Scratch};
 use crate::workspace::{self, Package};
 
 /// The repository's README shows its first example.
-const DRIVER: &str = "raft-driver";
+const DRIVER: &str = "quorate-raft-driver";
 /// The first example of each is a server, of which three are started and killed.
-const SERVERS: [&str; 2] = [DRIVER, "paxos-driver"];
+const SERVERS: [&str; 2] = [DRIVER, "quorate-paxos-driver"];
 /// An example that needs nothing but its crate, and is run too.
-const GROUP: (&str, &str) = ("raft-core", "examples/group.rs");
-/// The crates have the version of their workspace.
-const VERSION: &str = env!("CARGO_PKG_VERSION");
-const FIRST_VERSION: &str = "0.1.0";
+const GROUP: (&str, &str) = ("quorate-raft-core", "examples/group.rs");
 /// A program that uses raft-core.
 const NO_STD: &str = include_str!("outside/no_std.rs.in");
 /// A program whose state calls `Context::fail`.
@@ -56,13 +52,10 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let user = User::new(context)?;
     user.front_page_shows_the_driver()?;
     package::install(&user, &[])?;
-    let stage = release::folder(&user.repository);
-    context.run(&mut user.cargo(&["check", "--examples", "--all-features"], &stage))?;
-    package::namesake_is_refused(&user)?;
-    println!(
-        "   {} libraries package, and cannot resolve to other crates of their names",
-        user.libraries.len()
-    );
+    let packages = user.path(package::WORKSPACE);
+    context.run(&mut user.cargo(&["check", "--examples", "--all-features"], &packages))?;
+    let count = user.libraries.len();
+    println!("   {count} libraries package, and their examples compile");
 
     // One at a time: in one build, each program would get the features that the others ask for.
     let all = Vec::from_iter(&user.libraries);
@@ -94,7 +87,7 @@ pub(crate) fn release_step(context: &Context) -> Result<()> {
 
     let project = user.empty_program("registry/no-std", "no-std")?;
     fs::write(project.join("src/main.rs"), NO_STD)?;
-    context.run(&mut user.cargo(&["add", &release::package_name("raft-core")], &project))?;
+    context.run(&mut user.cargo(&["add", GROUP.0], &project))?;
     context.run(&mut user.cargo(&["rustc", "--", "-Cpanic=abort"], &project))?;
     context.run(&mut Command::new(user.built("no-std")))?;
     println!("   a program without std or an allocator commits a command");
@@ -107,7 +100,7 @@ pub(crate) fn release_step(context: &Context) -> Result<()> {
 /// A user's machine: a checkout of the files as they are now, and a home for cargo.
 struct User<'a> {
     context: &'a Context,
-    /// The checkout, for making a release of it.
+    /// The checkout.
     repository: Context,
     libraries: Vec<Package>,
     scratch: Scratch,
@@ -160,8 +153,12 @@ impl<'a> User<'a> {
         git(&["reset", "--hard"])
     }
 
+    fn path(&self, relative: &str) -> PathBuf {
+        self.scratch.path().join(relative)
+    }
+
     fn built(&self, program: &str) -> PathBuf {
-        self.scratch.path().join("target/debug").join(program)
+        self.path("target/debug").join(program)
     }
 
     fn command(&self, program: &str, arguments: &[&str], directory: &Path) -> Command {
@@ -170,8 +167,8 @@ impl<'a> User<'a> {
             .args(arguments)
             .current_dir(directory)
             .env("QUORATE", self.checkout())
-            .env("CARGO_HOME", self.scratch.path().join("home"))
-            .env("CARGO_TARGET_DIR", self.scratch.path().join("target"))
+            .env("CARGO_HOME", self.path("home"))
+            .env("CARGO_TARGET_DIR", self.path("target"))
             .env("CARGO_INCREMENTAL", "0")
             .env("CARGO_PROFILE_DEV_DEBUG", "0");
         command
@@ -184,11 +181,12 @@ impl<'a> User<'a> {
     /// The repository's README has the driver's dependency line and example, so this checks it too.
     fn front_page_shows_the_driver(&self) -> Result<()> {
         let front = self.repository.read("README.md")?;
-        let driver = fs::read_to_string(self.checkout().join(DRIVER).join("README.md"))?;
+        let page = workspace::find(self.context, DRIVER)?.folder + "/README.md";
+        let driver = self.repository.read(&page)?;
         ensure!(
             readme::dependency_lines(&front) == readme::dependency_lines(&driver)
                 && readme::first_example(&front) == readme::first_example(&driver),
-            "README.md must have the dependency line and the first example of {DRIVER}/README.md"
+            "README.md must have the dependency line and the first example of {page}"
         );
         Ok(())
     }
@@ -215,7 +213,7 @@ impl<'a> User<'a> {
                 .with_context(|| format!("{}/README.md", library.folder))?;
         }
         // Only now, because cargo forgets the versions of what nothing depends on yet.
-        let project = self.scratch.path().join(home);
+        let project = self.path(home);
         fs::copy(
             self.checkout().join("Cargo.lock"),
             project.join("Cargo.lock"),
@@ -228,23 +226,20 @@ impl<'a> User<'a> {
         let manifest = format!("[package]\nname = {name:?}\nedition = \"2024\"\n");
         write("Cargo.toml", &manifest)?;
         write("src/main.rs", "fn main() {}\n")?;
-        Ok(self.scratch.path().join(folder))
+        Ok(self.path(folder))
     }
 
     /// Runs the README's dependency lines in a shell, and pastes its first example.
     fn follow_readme(&self, library: &Package, source: Source, folder: &str) -> Result<()> {
-        let as_typed = release::path_option(library);
+        let as_typed = format!("--path \"$QUORATE/{}\"", library.folder);
         let in_checkout = self.checkout().join(&library.folder);
-        let (files, as_typed, instead) = match source {
-            Source::Checkout => (in_checkout, as_typed.clone(), as_typed),
+        let (files, instead) = match source {
+            Source::Checkout => (in_checkout, as_typed.clone()),
             Source::Git => {
                 let url = format!("--git \"file://$QUORATE\" {}", library.name);
-                (in_checkout, as_typed, url)
+                (in_checkout, url)
             }
-            Source::Registry => {
-                let name = release::package_name(&library.name);
-                (package::unpacked(self, library), name.clone(), name)
-            }
+            Source::Registry => (package::unpacked(self, library), library.name.clone()),
         };
         let page = fs::read_to_string(files.join("README.md"))?;
         let lines = readme::dependency_lines(&page);
@@ -252,20 +247,14 @@ impl<'a> User<'a> {
             lines.first().is_some_and(|line| line.contains(&as_typed)),
             "its first dependency line must be `cargo add {as_typed}`"
         );
-        let directory = self.scratch.path().join(folder);
+        let directory = self.path(folder);
         for line in lines {
             let line = line.replace(&as_typed, &instead);
             let mut shell = self.command("sh", &["-c", &line], &directory);
             self.context.run(&mut shell)?;
         }
 
-        // `cargo add` writes the version that it found. Manifests that were written for the first
-        // release have that version, and must still resolve.
         let write = |file: &str, text: &str| self.scratch.write(&format!("{folder}/{file}"), text);
-        let manifest = fs::read_to_string(directory.join("Cargo.toml"))?;
-        let [found, first] = [VERSION, FIRST_VERSION].map(|it| format!("version = {it:?}"));
-        write("Cargo.toml", &manifest.replace(&found, &first))?;
-
         let example = readme::first_example(&page).context("it has no Rust example")?;
         write("src/main.rs", &example)?;
         if library.name == GROUP.0 {
@@ -282,7 +271,7 @@ impl<'a> User<'a> {
     fn failure_is_printed_without_unwinding(&self) -> Result<()> {
         let project = self.empty_program("registry/abort", "abort")?;
         fs::write(project.join("src/main.rs"), ABORT)?;
-        let add = ["add", &release::package_name(DRIVER), "--features=std"];
+        let add = ["add", DRIVER, "--features=std"];
         self.context.run(&mut self.cargo(&add, &project))?;
         let mut build = self.cargo(&["build"], &project);
         self.context

@@ -1,104 +1,65 @@
-//! `cargo xtask release VERSION`: packages every library as `quorate-NAME`.
-//!
-//! On crates.io most of our names belong to other crates. So the libraries are copied into a
-//! workspace of their own, with other package names and the same library names, in which a
-//! maintainer runs `cargo publish --workspace`. RELEASING.md has the steps.
-
-mod manifest;
+//! `cargo xtask release VERSION`: checks that the checkout can be published, and packages its
+//! libraries as they are. RELEASING.md has the steps.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
+use toml::Table;
 
-use crate::book::markdown;
 use crate::outside;
 use crate::tools::{self, Context, Scratch};
 use crate::workspace::{self, Package};
 
 const PLACEHOLDER: &str = "OWNER/REPOSITORY";
-/// An empty feature of every library, which other crates of the same names lack.
-pub(crate) const MARKER: &str = "_quorate";
-/// What a README says before its first dependency line.
-const CHECKOUT_NOTE: &str = "With `QUORATE` set to the path of your checkout:\n\n";
-
-/// The libraries of one commit, with the version of their packages.
-pub(crate) struct Release<'a> {
-    context: &'a Context,
-    libraries: Vec<Package>,
-    version: &'a str,
-    repository: String,
-    commit: String,
-}
+/// All packages have the version of the workspace.
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The command; without arguments it is the CI step.
 pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
-    let version = match arguments {
+    match arguments {
         [] => return outside::release_step(context),
-        [version] if is_version(version) => version,
-        _ => bail!("`cargo xtask release VERSION` takes one version, such as 0.1.1 or 0.1.1-rc.1"),
-    };
-    // First, so that a refusal leaves no earlier release there to be published by mistake.
-    let stage = folder(context);
-    if stage.exists() {
-        fs::remove_dir_all(&stage)?;
+        [version] if version == VERSION => {}
+        _ => bail!("the checkout has version {VERSION}; name that, or change it in Cargo.toml"),
     }
-    let release = Release::new(context, version)?;
-    ensure_publishable(&context.root, &release.repository, version)?;
-    release.stage()?;
-    context.run(context.cargo(&["fetch"]).current_dir(&stage))?;
-    package(
-        context
-            .cargo(&["package", "--no-verify"])
-            .current_dir(&stage),
-    )?;
+    let libraries = workspace::libraries(context)?;
+    for library in &libraries {
+        let repository = library.metadata["repository"].as_str();
+        ensure_publishable(&context.root, repository.unwrap_or(PLACEHOLDER), VERSION)?;
+    }
+    package(&mut context.cargo(&["package", "--no-verify"]), &libraries)?;
     println!(
-        "{} packages of version {version} are ready, and nothing is published yet. Next:\n  \
-         cargo publish --workspace --dry-run --manifest-path {}",
-        release.libraries.len(),
-        stage.join("Cargo.toml").display()
+        "{} packages of version {VERSION} are ready, and nothing is published yet. Next:\n  \
+         cargo publish --workspace --dry-run",
+        libraries.len()
     );
     Ok(())
 }
 
 /// The step `lowest-versions`. Cargo keeps any version in a user's lock file that a manifest
-/// allows. The workspace of a release has only the libraries, so no server raises a version there.
+/// allows. Only the packages are checked, so that no server raises a version.
 pub(crate) fn lowest_versions(context: &Context) -> Result<()> {
     let scratch = Scratch::new("lowest-versions")?;
-    let copy = Context {
-        root: context.root.clone(),
-        target: scratch.path().to_owned(),
-        ..*context
-    };
-    Release::new(&copy, env!("CARGO_PKG_VERSION"))?.stage()?;
-    let stage = folder(&copy);
-    fs::remove_file(stage.join("Cargo.lock"))?;
+    let libraries = workspace::libraries(context)?;
+    let words = [
+        "package",
+        "--no-verify",
+        "--exclude-lockfile",
+        "--allow-dirty",
+    ];
+    package(&mut context.cargo(&words), &libraries)?;
+    unpack_as_workspace(context, &context.target, &libraries, scratch.path())?;
     let mut cargo = context.cargo(&["check", "--workspace", "--all-features"]);
     cargo.args(["-Zdirect-minimal-versions", "-Zavoid-dev-deps"]);
     cargo.env("RUSTC_BOOTSTRAP", "1");
     cargo.env("CARGO_TARGET_DIR", context.target.join("lowest-versions"));
-    context.run(cargo.current_dir(stage))
+    context.run(cargo.current_dir(scratch.path()))
 }
 
-/// The workspace from which the packages are published.
-pub(crate) fn folder(context: &Context) -> PathBuf {
-    context.target.join("publish")
-}
-
-/// The name of a library in a registry.
-pub(crate) fn package_name(name: &str) -> String {
-    format!("quorate-{name}")
-}
-
-/// How a page tells `cargo add` to take a library from a checkout.
-pub(crate) fn path_option(library: &Package) -> String {
-    format!("--path \"$QUORATE/{}\"", library.folder)
-}
-
-/// Runs this `cargo package` for the whole workspace. Its dependencies must have been downloaded.
-pub(crate) fn package(cargo: &mut Command) -> Result<()> {
-    let (success, output) = tools::capture(cargo.args(["--workspace", "--offline"]))?;
+/// Runs this `cargo package` for the libraries.
+pub(crate) fn package(cargo: &mut Command, libraries: &[Package]) -> Result<()> {
+    let (success, output) = tools::capture(cargo.args(workspace::selection(libraries)))?;
     ensure!(
         success && !output.contains("manifest has no"),
         "`{}` failed or lacks something:\n{output}",
@@ -107,11 +68,41 @@ pub(crate) fn package(cargo: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Cargo checks the rest of the syntax.
-fn is_version(text: &str) -> bool {
-    let numbers = text.split_once('-').map_or(text, |(numbers, _)| numbers);
-    let is_number = |part: &str| part.parse::<u64>().is_ok_and(|it| it.to_string() == part);
-    numbers.split('.').count() == 3 && numbers.split('.').all(is_number)
+/// The name of a library's archive without `.crate`, and of the folder in it.
+pub(crate) fn stem(library: &Package) -> String {
+    format!("{}-{VERSION}", library.name)
+}
+
+/// Unpacks a library that [`package`] has put into the build folder `target`.
+pub(crate) fn unpack(context: &Context, target: &Path, library: &Package, to: &Path) -> Result<()> {
+    let archive = target.join(format!("package/{}.crate", stem(library)));
+    fs::create_dir_all(to)?;
+    // With the archive's fixed times, cargo would reuse the build of other sources.
+    let mut tar = Command::new("tar");
+    context.run(tar.arg("-xzmf").arg(archive).current_dir(to))
+}
+
+/// Unpacks the libraries as the members of a workspace, in which they find each other.
+pub(crate) fn unpack_as_workspace(
+    context: &Context,
+    target: &Path,
+    libraries: &[Package],
+    to: &Path,
+) -> Result<()> {
+    let mut patches = Table::new();
+    for library in libraries {
+        unpack(context, target, library, to)?;
+        let path = toml::toml! { path = (stem(library)) };
+        patches.insert(library.name.clone(), path.into());
+    }
+    let manifest = toml::toml! {
+        [workspace]
+        resolver = "3"
+        members = (Vec::from_iter(libraries.iter().map(stem)))
+        [patch]
+        crates-io = patches
+    };
+    Ok(fs::write(to.join("Cargo.toml"), manifest.to_string())?)
 }
 
 fn git(root: &Path, words: &[&str]) -> Result<String> {
@@ -120,7 +111,8 @@ fn git(root: &Path, words: &[&str]) -> Result<String> {
     Ok(output.trim_end().to_owned())
 }
 
-/// A published package cannot be changed, so it must have the sources and the address that it names.
+/// A published package cannot be changed, so it must have the sources and the address that it
+/// names.
 fn ensure_publishable(root: &Path, repository: &str, version: &str) -> Result<()> {
     ensure!(
         !repository.contains(PLACEHOLDER),
@@ -140,104 +132,11 @@ fn ensure_publishable(root: &Path, repository: &str, version: &str) -> Result<()
     Ok(())
 }
 
-impl<'a> Release<'a> {
-    pub(crate) fn new(context: &'a Context, version: &'a str) -> Result<Self> {
-        let libraries = workspace::libraries(context)?;
-        let mut addresses = libraries.iter().map(|it| &it.metadata["repository"]);
-        let repository = addresses.find_map(|address| address.as_str());
-        let repository = repository.context("Cargo.toml has no `repository`")?;
-        let repository = repository.trim_end_matches('/').trim_end_matches(".git");
-        Ok(Self {
-            repository: repository.to_owned(),
-            commit: git(&context.root, &["rev-parse", "HEAD"])?,
-            context,
-            libraries,
-            version,
-        })
-    }
-
-    /// Writes the workspace in [`folder`].
-    pub(crate) fn stage(&self) -> Result<()> {
-        let (root, stage) = (&self.context.root, folder(self.context));
-        let write = |path: &str, bytes: &[u8]| tools::write(&stage.join(path), bytes);
-        let read = |path: &str| self.context.read(path).context(path.to_owned());
-        write(
-            "Cargo.toml",
-            self.workspace(&read("Cargo.toml")?)?.as_bytes(),
-        )?;
-        write("Cargo.lock", read("Cargo.lock")?.as_bytes())?;
-        let files = self.context.files()?;
-        for library in &self.libraries {
-            let prefix = format!("{}/", library.folder);
-            let mut examples = String::new();
-            for path in &files {
-                let Some(name) = path.strip_prefix(&prefix) else {
-                    continue;
-                };
-                if name.starts_with("examples/") && name.ends_with(".rs") {
-                    examples += &read(path)?;
-                }
-                match name.rsplit_once('.') {
-                    _ if name.starts_with("tests/") => {}
-                    Some((_, "md")) => write(path, self.page(path, &read(path)?).as_bytes())?,
-                    Some((_, "rs")) => write(path, self.for_registry(&read(path)?).as_bytes())?,
-                    // This also replaces the links to the licences with their texts.
-                    _ => write(path, &fs::read(root.join(path))?)?,
-                }
-            }
-            let path = format!("{prefix}Cargo.toml");
-            let manifest = self.library(library, &read(&path)?, &examples);
-            write(&path, manifest.context(path.clone())?.as_bytes())?;
-        }
-        Ok(())
-    }
-
-    /// Makes the `cargo add` lines of a text name the packages, which need no [`MARKER`].
-    fn for_registry(&self, text: &str) -> String {
-        let text = text
-            .replace(CHECKOUT_NOTE, "")
-            .replace(&format!(" --features {MARKER}"), "")
-            .replace(&format!(",{MARKER}"), "");
-        self.libraries.iter().fold(text, |text, library| {
-            text.replace(&path_option(library), &package_name(&library.name))
-        })
-    }
-
-    /// A registry shows a README without the files around it, so its links lead to the repository.
-    fn page(&self, path: &str, text: &str) -> String {
-        let (repository, commit) = (&self.repository, &self.commit);
-        let mut page = text.to_owned();
-        for link in markdown::links(text).iter().rev() {
-            if let Some(target) = link.resolve(path).filter(|_| !link.path.is_empty()) {
-                let is_picture = target.ends_with(".svg") || target.ends_with(".png");
-                let view = if is_picture { "raw" } else { "blob" };
-                let range = link.offset..link.offset + link.path.len();
-                page.replace_range(range, &format!("{repository}/{view}/{commit}/{target}"));
-            }
-        }
-        if path.ends_with("/README.md") {
-            page += &format!(
-                "\n---\n\nThe package of each Quorate crate has the prefix `quorate-`, and its library has none. \
-                 Paths and `-p` options on this page refer to [the repository]({repository}/tree/{commit}).\n"
-            );
-        }
-        self.for_registry(&page)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const ADDRESS: &str = "https://example.org/quorate";
-
-    #[test]
-    fn version_has_three_numbers_and_may_have_a_suffix() {
-        assert!(is_version("0.1.10") && is_version("1.0.0-rc.1"));
-        for wrong in ["", "0.1", "v0.1.1", "0.01.1", "0.1.1.1", "--help"] {
-            assert!(!is_version(wrong), "{wrong}");
-        }
-    }
 
     #[test]
     fn placeholder_uncommitted_file_and_tag_of_another_commit_are_refused() {
@@ -262,53 +161,32 @@ mod tests {
         check(ADDRESS, "0.1.2").unwrap();
     }
 
-    fn example(context: &Context) -> Release<'_> {
-        Release {
-            context,
-            libraries: workspace::libraries(context).unwrap(),
-            version: "0.1.1",
-            repository: ADDRESS.into(),
-            commit: "c0".into(),
+    /// On crates.io, most of the libraries' own names belong to other projects.
+    #[test]
+    fn only_libraries_are_published_and_each_has_the_prefix_and_keeps_its_own_name() {
+        let context = Context::for_tests();
+        let libraries = workspace::libraries(&context).unwrap();
+        for package in workspace::packages(&context).unwrap() {
+            let (name, folder) = (&package.name, &package.folder);
+            let is_library = libraries.iter().any(|it| it.name == *name);
+            assert_eq!(package.metadata["publish"].is_null(), is_library, "{name}");
+            if is_library {
+                assert_eq!(*name, workspace::package_name(folder));
+                let used_as = workspace::crate_name(folder).replace('-', "_");
+                assert_eq!(package.library_name(), used_as);
+                let settings = &package.metadata["metadata"]["docs"]["rs"];
+                assert_eq!(settings["all-features"], true, "{name}");
+            }
         }
     }
 
     #[test]
-    fn every_package_keeps_its_settings_for_docs_rs() {
-        let context = Context::for_tests();
-        let release = example(&context);
-        assert!(!release.libraries.is_empty());
-        for library in &release.libraries {
-            let path = format!("{}/Cargo.toml", library.folder);
-            let text = release.library(library, &context.read(&path).unwrap(), "");
-            let manifest: toml::Table = text.unwrap().parse().unwrap();
-            let settings = &manifest["package"]["metadata"]["docs"]["rs"];
-            assert_eq!(settings["all-features"].as_bool(), Some(true), "{path}");
-        }
-    }
-
-    #[test]
-    fn readmes_of_packages_need_no_checkout() {
-        let context = Context::for_tests();
-        let release = example(&context);
-        for library in &release.libraries {
-            let path = format!("{}/README.md", library.folder);
-            let page = release.page(&path, &context.read(&path).unwrap());
-            assert!(!page.contains("QUORATE"), "{path}");
-        }
-    }
-
-    #[test]
-    fn page_names_packages_and_links_to_the_commit() {
-        let context = Context::for_tests();
-        let release = example(&context);
-        let text = format!(
-            "{CHECKOUT_NOTE}cargo add --path \"$QUORATE/io/resp\" -F a,{MARKER}\n\
-             [a](#a) [b](../b.md#c) ![d](d.svg) [e](https://example.com)\n"
+    fn version_of_the_component_for_esp_idf_is_that_of_the_packages() {
+        let component = Context::for_tests().read("raft-c/idf_component.yml");
+        assert!(
+            component
+                .unwrap()
+                .contains(&format!("version: {VERSION:?}"))
         );
-        let expected = format!(
-            "cargo add quorate-resp -F a\n\
-             [a](#a) [b]({ADDRESS}/blob/c0/b.md#c) ![d]({ADDRESS}/raw/c0/a/d.svg) [e](https://example.com)\n"
-        );
-        assert_eq!(release.page("a/WIRE.md", &text), expected);
     }
 }

@@ -16,10 +16,10 @@ edition = "2024"
 [workspace]
 [dependencies]
 embedded-storage = "0.3"
-flashlog = { path = "ROOT/io/flashlog" }
+flashlog = { package = "quorate-flashlog", path = "ROOT/io/flashlog" }
 harness = { path = "ROOT/tools/test-support/harness", features = ["technician"] }
 heapless = { version = "0.9", features = ["serde"] }
-raft-driver = { path = "ROOT/drivers/raft-driver", features = ["runner"] }
+raft-driver = { package = "quorate-raft-driver", path = "ROOT/drivers/raft-driver", features = ["runner"] }
 serde = { version = "1", default-features = false, features = ["alloc", "derive"] }
 test-tiers = { path = "ROOT/tools/test-support/test-tiers", features = ["quick", "slow"] }
 [[test]]
@@ -32,7 +32,7 @@ path = "ROOT/drivers/raft-driver/tests/small.rs"
 debug = false
 incremental = false
 # The cipher is compiled here, and takes most of a simulation's time.
-package.links.opt-level = 2
+package.quorate-links.opt-level = 2
 package.poly1305.opt-level = 2
 package.crc.opt-level = 2
 "#;

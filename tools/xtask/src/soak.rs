@@ -100,7 +100,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     };
     soak.run(&stations, &arguments)?;
     println!(
-        "the report: cargo run --release -p simulator -- report {}",
+        "the report: cargo run --release -p quorate-simulator -- report {}",
         soak.out.display()
     );
     ensure!(

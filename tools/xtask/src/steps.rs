@@ -359,9 +359,8 @@ const GRPC: &str = "examples/grpc";
 const OTHER_WORKSPACES: [&str; 4] = ["examples/firmware", GRPC, templates::FOLDER, "fuzz"];
 
 /// What threads and interrupt handlers share, in every interleaving.
-const LOOM: &str = "-p raft-core -p clocks -p resilience-core -p transports \
-                    --features raft-core/status,clocks/atomic,resilience-core/atomic \
-                    --features _loom --test loom_*";
+const LOOM: &str = "-p quorate-raft-core -p quorate-clocks -p quorate-resilience-core -p quorate-transports \
+                    --features status,atomic,_loom --test loom_*";
 
 fn fmt(context: &Context) -> Result<()> {
     context.run(&mut context.cargo(&["fmt", "--all", "--check"]))?;

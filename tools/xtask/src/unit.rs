@@ -228,7 +228,14 @@ pub(crate) fn test_programs(
 /// because other members would turn features on.
 pub(crate) fn without_features(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test", "--no-default-features"]);
-    cargo.args(["-p", "clocks", "-p", "hashring", "-p", "raft-core"]);
+    cargo.args([
+        "-p",
+        "quorate-clocks",
+        "-p",
+        "quorate-hashring",
+        "-p",
+        "quorate-raft-core",
+    ]);
     cargo.args(OPTIMISED).arg(Tiers::QuickAndSlow.flag());
     // The compile-fail tests do not depend on features.
     context.stream(cargo.args(["--", "--skip", COMPILER_TEST]))?;
@@ -239,7 +246,14 @@ pub(crate) fn without_features(context: &Context) -> Result<()> {
 /// Tests `raft-core` with the parts left out that compiler flags can disable.
 fn without_parts(context: &Context) -> Result<()> {
     let program = context.target.join("without-parts");
-    let mut cargo = context.cargo(&["rustc", "-p", "raft-core", "--lib", "--profile", "test"]);
+    let mut cargo = context.cargo(&[
+        "rustc",
+        "-p",
+        "quorate-raft-core",
+        "--lib",
+        "--profile",
+        "test",
+    ]);
     cargo.args(["--no-default-features", "--", "-Copt-level=0"]);
     let parts = ["lanes", "events", "transfer", "lending"];
     cargo.args(parts.map(|part| format!("--cfg=raft_core_no_{part}")));
@@ -266,8 +280,8 @@ pub(crate) fn build_programs(context: &Context, names: &[&str]) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// `defmt` links only with a firmware's logger, and the last two change no ordinary build.
-    const LEFT_OUT: [&str; 4] = ["default", "defmt", "_loom", "_quorate"];
+    /// `defmt` links only with a firmware's logger, and `_loom` changes no ordinary build.
+    const LEFT_OUT: [&str; 3] = ["default", "defmt", "_loom"];
 
     /// Otherwise CI builds the default members a third time.
     #[test]
@@ -309,7 +323,7 @@ mod tests {
                     "add {feature} to the alias"
                 );
             }
-            selected.push(library.name);
+            selected.push(library.folder);
         }
         selected.sort();
         assert_eq!(

@@ -323,15 +323,25 @@ pub(crate) fn extract(context: &Context, release: &str, source: &Path) -> Result
 /// cargo takes packages with the same name, version and relative path for the same package.
 fn manifest_beside(release: &str, released: &str, today: &str) -> Result<String> {
     const PROFILES: &str = "\n[profile.";
-    const VERSION: &str = "version = \"0.1.0\"";
-    const REQUIREMENT: &str = "version = \"=0.1.0\"";
     let split = |text: &str| text.find(PROFILES).context("the workspace has no profiles");
     let packages = &released[..split(released)?];
-    ensure!(packages.contains(VERSION), "it has another version");
+    let own = packages
+        .lines()
+        .find_map(|it| it.strip_prefix("version = "));
+    let own = own
+        .context("the workspace has no version")?
+        .trim_matches('"');
     let version = format!("0.0.0-released-{}", short(release));
     let packages = packages
-        .replacen(VERSION, &format!("version = \"{version}\""), 1)
-        .replace(REQUIREMENT, &format!("version = \"={version}\""));
+        .replacen(
+            &format!("version = \"{own}\""),
+            &format!("version = \"{version}\""),
+            1,
+        )
+        .replace(
+            &format!("version = \"={own}\""),
+            &format!("version = \"={version}\""),
+        );
     Ok(packages + &today[split(today)?..])
 }
 

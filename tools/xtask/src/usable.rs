@@ -5,9 +5,9 @@
 //! 1. The library's root re-exports every crate whose items are in its public signatures.
 //! 2. Every type of its own that is in a public signature has a public path.
 //! 3. In a `no_std` library, every public type implements `defmt::Format`, except the [`HOSTED`] ones.
-//! 4. `tools/test-support/conformance` names each of those types that is generic. The derive of `Format` makes
-//!    the type of every field a bound, so a private field without `Format` yields an impl that
-//!    compiles and applies to no type. Only a use with real arguments shows that.
+//! 4. `tools/test-support/conformance` names each of those types that is generic. The derive of
+//!    `Format` makes the type of every field a bound, so a private field without `Format` yields an
+//!    impl that compiles and applies to no type. Only a use with real arguments shows that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -52,7 +52,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let conformance = context.read(CONFORMANCE)?;
     let mut found = Vec::new();
     for library in &libraries {
-        let (name, is_no_std) = (&library.name, library.is_no_std);
+        let (name, is_no_std) = (workspace::crate_name(&library.folder), library.is_no_std);
         let description = description(context, name)?;
         found.extend(findings(name, &description, is_no_std, &conformance));
     }

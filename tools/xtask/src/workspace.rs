@@ -25,6 +25,9 @@ const BUILT_APART: [&str; 6] = [
 /// The folders that hold only libraries.
 pub(crate) const LAYERS: [&str; 3] = ["algorithms", "io", "drivers"];
 
+/// How the name of each library's package begins.
+const PREFIX: &str = "quorate-";
+
 /// A member of the workspace.
 pub(crate) struct Package {
     pub(crate) name: String,
@@ -112,9 +115,14 @@ pub(crate) fn crate_name(folder: &str) -> &str {
     folder.rsplit('/').next().unwrap_or(folder)
 }
 
+/// The name by which the manual calls this package. That is also the name of its program.
+pub(crate) fn without_prefix(package: &str) -> &str {
+    package.strip_prefix(PREFIX).unwrap_or(package)
+}
+
 /// The name of the package of the library in this folder.
 pub(crate) fn package_name(folder: &str) -> String {
-    crate_name(folder).to_owned()
+    format!("{PREFIX}{}", crate_name(folder))
 }
 
 /// The flag with which cargo selects the library in this folder.
@@ -142,9 +150,12 @@ pub(crate) fn packages(context: &Context) -> Result<Vec<Package>> {
     read().context("cargo metadata printed an unknown format")
 }
 
-/// The member with this name. It is an error if there is none.
+/// The member with this name, in which a library's prefix may be left out. It is an error if there
+/// is none.
 pub(crate) fn find(context: &Context, name: &str) -> Result<Package> {
-    let package = packages(context)?.into_iter().find(|it| it.name == name);
+    let package = packages(context)?
+        .into_iter()
+        .find(|it| without_prefix(&it.name) == without_prefix(name));
     package.with_context(|| format!("the workspace has no crate {name}"))
 }
 
@@ -163,7 +174,7 @@ pub(crate) fn libraries(context: &Context) -> Result<Vec<Package>> {
     Ok(packages)
 }
 
-/// `-p quorum -p clocks ...`
+/// `-p quorate-quorum -p quorate-clocks ...`
 pub(crate) fn selection(packages: &[Package]) -> impl Iterator<Item = &str> {
     packages.iter().flat_map(|package| ["-p", &package.name])
 }
@@ -203,7 +214,7 @@ mod tests {
     fn libraries_are_found_and_programs_and_test_crates_are_not() {
         let context = Context::for_tests();
         let libraries = libraries(&context).unwrap();
-        let has = |name: &str| libraries.iter().any(|library| library.name == name);
+        let has = |name: &str| libraries.iter().any(|it| without_prefix(&it.name) == name);
         for name in ["quorum", "paxos-driver", "pbft-driver", "simulator", "resp"] {
             assert!(has(name), "{name}");
         }

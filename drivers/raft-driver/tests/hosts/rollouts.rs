@@ -172,7 +172,7 @@ fn run(seed: u64) {
 #[test]
 fn idle_groups_commit_the_version_soon_after_a_rollout() {
     for seed in seeds(SEEDS) {
-        let replay = "cargo test-all -p raft-driver --test all idle_groups_commit";
+        let replay = "cargo test-all -p quorate-raft-driver --test all idle_groups_commit";
         catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("SEED={seed} {replay}"));
     }
 }

@@ -395,7 +395,7 @@ fn hosts_keep_their_invariants_under_faults() {
     }
     let mut reached = BTreeSet::new();
     for seed in seeds(SEEDS) {
-        let replay = "cargo test-all -p raft-driver --test all hosts_keep -- --nocapture";
+        let replay = "cargo test-all -p quorate-raft-driver --test all hosts_keep -- --nocapture";
         let coverage =
             catch_unwind(|| run(seed, None)).unwrap_or_else(|_| panic!("SEED={seed} {replay}"));
         reached.extend(coverage.into_iter().filter(|it| it.1 > 0).map(|it| it.0));

@@ -1,4 +1,5 @@
-//! Version 1 of the frames and records. `drivers/paxos-driver/tests/specimens/README.md` describes the files.
+//! Version 1 of the frames and records. `drivers/paxos-driver/tests/specimens/README.md` describes
+//! the files.
 
 use std::fs;
 use std::path::PathBuf;

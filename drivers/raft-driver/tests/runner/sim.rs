@@ -372,7 +372,7 @@ pub(super) fn each_seed(count: u64, mut test: impl FnMut(u64)) {
     };
     let all = harness::soak::seeds(0..number("SEEDS").unwrap_or(count));
     for seed in number("SEED").map_or(all, |it| it..it + 1) {
-        println!("replay: SEED={seed} cargo test-all -p raft-driver --test all runner::");
+        println!("replay: SEED={seed} cargo test-all -p quorate-raft-driver --test all runner::");
         test(seed);
     }
 }

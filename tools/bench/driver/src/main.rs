@@ -1,8 +1,8 @@
 //! `raft_driver::server` with its default settings, beside openraft, bare system calls and
 //! `paxos_driver::server`.
 //!
-//! `tools/bench/README.md` says how each figure is measured. The program starts itself again for the
-//! nodes, the baselines and the runs under callgrind. It needs Linux.
+//! `tools/bench/README.md` says how each figure is measured. The program starts itself again for
+//! the nodes, the baselines and the runs under callgrind. It needs Linux.
 
 mod child;
 mod clients;

@@ -95,7 +95,7 @@ pub(crate) fn main(arguments: &Arguments) -> ExitCode {
 
 fn replay(arguments: &Arguments, script: &str, seed: u64, point: u64) -> String {
     let mut line = format!(
-        "replay: cargo run --release -p simulator -- crash-points --script {script} --first {seed} \
+        "replay: cargo run --release -p quorate-simulator -- crash-points --script {script} --first {seed} \
          --point {point} --exact-bytes-max {}",
         arguments.exact_bytes_max
     );

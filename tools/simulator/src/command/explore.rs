@@ -63,7 +63,7 @@ pub(crate) fn main(arguments: &Arguments) -> ExitCode {
     let explored = explorer.explored();
     if let Some((path, violation)) = &explored.finding {
         println!(
-            "FAILED {violation}\nreplay: cargo run --release -p simulator -- explore --path {path}"
+            "FAILED {violation}\nreplay: cargo run --release -p quorate-simulator -- explore --path {path}"
         );
         if arguments.sabotage != Sabotage::None {
             println!("        with --sabotage {}", arguments.sabotage.name());

@@ -171,7 +171,7 @@ fn sweep(arguments: &Arguments, options: Options, first: u64, count: u64) -> Exi
 }
 
 fn replay(arguments: &Arguments, seed: u64) -> String {
-    let mut line = format!("cargo run --release -p simulator -- histories --seed {seed}");
+    let mut line = format!("cargo run --release -p quorate-simulator -- histories --seed {seed}");
     for oracle in &arguments.dropped {
         line.push_str(&format!(" --drop-oracle {oracle}"));
     }

@@ -169,7 +169,7 @@ fn report(shrunk: &Shrunk) -> ExitCode {
     println!("FAILED {}", shrunk.failure.broken);
     let keep: Vec<_> = shrunk.keep.iter().map(u32::to_string).collect();
     println!(
-        "replay: cargo run --release -p simulator -- hostile --seed {} --keep {}",
+        "replay: cargo run --release -p quorate-simulator -- hostile --seed {} --keep {}",
         shrunk.seed,
         keep.join(",")
     );
@@ -204,7 +204,9 @@ fn traitors(arguments: &Arguments) -> ExitCode {
         let ended = quietly::catch(|| betray(seed, is_told, &mut sum));
         if let Err(what) = ended.and_then(|ended| ended) {
             println!("seed {seed}: FAILED {what}");
-            println!("replay: cargo run --release -p simulator -- hostile --traitor --seed {seed}");
+            println!(
+                "replay: cargo run --release -p quorate-simulator -- hostile --traitor --seed {seed}"
+            );
             println!("figure traitor violations 1 sum");
             return ExitCode::FAILURE;
         }

@@ -95,7 +95,7 @@ fn sweep(
             let (name, fault) = (protocol.name, arguments.fault.name());
             println!("FAILED {name} seed {seed}: {breach}");
             println!(
-                "cargo run --release -p simulator -- paxos-histories --protocol {name} --seed {seed} --fault {fault} --verbose"
+                "cargo run --release -p quorate-simulator -- paxos-histories --protocol {name} --seed {seed} --fault {fault} --verbose"
             );
             return false;
         }

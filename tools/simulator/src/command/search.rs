@@ -173,7 +173,7 @@ fn run(
         }
         print_history(arguments, profile);
         println!(
-            "    again: cargo run --release -p simulator -- search --profile {} --scale {}",
+            "    again: cargo run --release -p quorate-simulator -- search --profile {} --scale {}",
             profile.name, arguments.scale
         );
         return false;

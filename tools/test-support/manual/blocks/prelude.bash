@@ -50,7 +50,7 @@ cargo() {
   local program
   while [ $# != 0 ] && [ "$1" != -- ]; do
     case $1 in
-      -p | --bin) program=$2 ;;
+      -p | --bin) program=${2#quorate-} ;;
       --example) program=examples/$2 ;;
     esac
     shift

@@ -1,9 +1,9 @@
 //! Runs the manual's code blocks that are not Rust.
 //!
-//! A script in `tools/test-support/manual/blocks/STEP` plays a reader: it names blocks, and does between
-//! them what the prose says. CONTRIBUTING.md has the directives. Only a block that a script names
-//! is executed. Each script has its own network namespace, so the pages' fixed ports are free, and
-//! no command reaches another server or host.
+//! A script in `tools/test-support/manual/blocks/STEP` plays a reader: it names blocks, and does
+//! between them what the prose says. CONTRIBUTING.md has the directives. Only a block that a script
+//! names is executed. Each script has its own network namespace, so the pages' fixed ports are
+//! free, and no command reaches another server or host.
 
 mod commands;
 mod plan;

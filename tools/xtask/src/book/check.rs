@@ -1,15 +1,15 @@
-//! Finds broken links, pages that the book lacks, Rust blocks that no test compiles, dependency
-//! lines that are not safe to package, and installations that ignore a lock file.
+//! Finds broken links, pages that the book lacks, Rust blocks that no test compiles, and
+//! installations that ignore a lock file.
 
 use super::{Files, SUMMARY, chapters, files_in, markdown};
-use crate::release::MARKER;
 
 const GUIDE_TESTS: &str = "tools/test-support/manual/tests/pages.rs";
 
 /// How many Rust blocks of a page are neither doctests nor part of [`GUIDE_TESTS`].
 fn other_blocks(page: &str) -> usize {
     match page {
-        // drivers/raft-driver/tests/lines.rs compares those of these two with programs that CI builds.
+        // drivers/raft-driver/tests/lines.rs compares those of these two with programs that CI
+        // builds.
         "README.md" => 2,
         "drivers/raft-driver/README.md" => 1,
         // The step `templates` links its program for RTIC.
@@ -24,9 +24,6 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
         let mut report = |what: String| findings.push(format!("{page}: {what}"));
         let is_page = page.ends_with(".md");
         let is_shown = |line: &&str| is_page || line.starts_with("//!");
-        for line in text.lines().filter(is_shown).filter(is_unmarked) {
-            report(format!("add the feature {MARKER} to `{line}`"));
-        }
         for line in text.lines().filter(is_shown).filter(is_unlocked) {
             report(format!("add --locked to `{line}`"));
         }
@@ -57,13 +54,6 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
         }
     }
     findings
-}
-
-/// Whether a line adds a library from a checkout or a git URL without [`MARKER`]. The user's
-/// `cargo package` would replace that library with the registry's crate of the same name.
-fn is_unmarked(line: &&str) -> bool {
-    let is_local = line.contains("--path ") || line.contains("--git ");
-    line.contains("cargo add ") && is_local && !line.contains(MARKER)
 }
 
 /// Whether a line installs a program with the newest versions of its dependencies, which may need
@@ -126,8 +116,6 @@ mod tests {
             ("docs/a.md", "![a](gone.svg)", "gone.svg does not exist"),
             ("docs/a.md", "[a](../../b)", "../../b does not exist"),
             ("docs/a.md", "[a](../b#hidden)", "no heading #hidden"),
-            ("docs/a.md", "cargo add --dev --path b", "add the feature"),
-            ("b/src/c.rs", "//! cargo add --git URL b", "add the feature"),
             ("docs/a.md", "cargo install b", "add --locked"),
             ("docs/new.md", "# New", "docs/new.md: add it to"),
             (GUIDE_TESTS, "", "docs/a.md: a Rust block"),

@@ -134,7 +134,7 @@ mod tests {
         }
 
         let control = minimal_flags(&context, "driver_messages").unwrap();
-        assert!(packages_beyond_cores(&context, &control).contains("raft-driver"));
+        assert!(packages_beyond_cores(&context, &control).contains("quorate-raft-driver"));
     }
 
     /// `cargo fuzz run TARGET` relies on this.

@@ -98,7 +98,7 @@ impl<'c> Build<'c> {
         let mut rejected = BTreeSet::new();
         loop {
             let build = Self::new(context, &remaining)?;
-            let (compiles, output) = tools::capture(&mut build.check(package))?;
+            let (compiles, output) = tools::capture(&mut build.check(package)?)?;
             if compiles {
                 return Ok((build, rejected));
             }
@@ -124,17 +124,18 @@ impl<'c> Build<'c> {
         arm_at(&text, parts.next()?.parse().ok()?)
     }
 
-    fn check(&self, package: &str) -> Command {
-        let words = [
-            "check",
-            "--all-features",
-            "--message-format=short",
-            "-p",
-            package,
-        ];
-        let mut cargo = self.copy.debug_cargo(self.context, &words);
+    fn check(&self, package: &str) -> Result<Command> {
+        let mut cargo = self.cargo(package, &["check", "--message-format=short"])?;
         cargo.env("CARGO_INCREMENTAL", "1");
-        cargo
+        Ok(cargo)
+    }
+
+    /// Cargo in the copy, for one crate with all its features.
+    fn cargo(&self, package: &str, words: &[&str]) -> Result<Command> {
+        let package = workspace::find(self.context, package)?;
+        let mut cargo = self.copy.debug_cargo(self.context, words);
+        cargo.args(["--all-features", "-p", &package.name]);
+        Ok(cargo)
     }
 
     pub(super) fn can_select(&self, mutant: &Mutant) -> bool {
@@ -150,7 +151,7 @@ impl<'c> Build<'c> {
     }
 
     fn compiles_with(&self, mutant: &Mutant) -> Result<bool> {
-        let mut check = self.check(package_of(mutant));
+        let mut check = self.check(package_of(mutant))?;
         self.with_applied(mutant, || Ok(tools::succeeds(&mut check)))
     }
 
@@ -186,8 +187,7 @@ impl<'c> Build<'c> {
     }
 
     fn cargo_test(&self, package: &str) -> Result<Command> {
-        let words = ["test", "--all-features", "-p", package];
-        let mut cargo = self.copy.debug_cargo(self.context, &words);
+        let mut cargo = self.cargo(package, &["test"])?;
         cargo.args(unit::with_slow_tests(self.context, package)?);
         Ok(cargo)
     }

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::mutation::{Edit, Kind, Mutant, hash};
 use crate::tools::{self, Context};
+use crate::workspace;
 
 /// Another version lists other mutants, and so gives other samples.
 const VERSION: &str = "27.1.0";
@@ -61,7 +62,11 @@ pub(super) fn list(context: &Context, packages: &[String], files: &[&str]) -> Re
     install(context)?;
     let mut cargo = context.cargo(&["mutants", "--list", "--diff", "--colors=never"]);
     cargo.arg("--level=error").args(LEFT_OUT);
-    cargo.args(packages.iter().map(|name| format!("--package={name}")));
+    for name in packages {
+        cargo
+            .arg("--package")
+            .arg(workspace::find(context, name)?.name);
+    }
     cargo.args(files.iter().map(|file| format!("--file={file}")));
     parse(&tools::output(&mut cargo, "cargo-mutants makes no list")?)
 }

@@ -221,13 +221,13 @@ impl Copy {
 
     /// Builds the simulator with all mutants in it.
     pub(crate) fn simulator(&self, context: &Context) -> Result<PathBuf> {
-        context.run(&mut self.cargo(&["build", "--release", "-p", "simulator"]))?;
+        context.run(&mut self.cargo(&["build", "--release", "-p", "quorate-simulator"]))?;
         Ok(self.built_simulator())
     }
 
     /// The same for a few short trials: it builds faster and runs slower.
     pub(crate) fn quick_simulator(&self, context: &Context) -> Result<PathBuf> {
-        let mut cargo = self.cargo(&["build", "--release", "-p", "simulator"]);
+        let mut cargo = self.cargo(&["build", "--release", "-p", "quorate-simulator"]);
         cargo.args(["--config", r#"profile.release.package."*".opt-level=0"#]);
         context.run(cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "s"))?;
         Ok(self.built_simulator())

@@ -39,22 +39,22 @@ const MANIFEST: &str = r#"[package]
 name = "pieces"
 edition = "2024"
 [dependencies]
-quorum.path = "../quorum"
-clocks = { path = "../clocks", default-features = false }
-hashring = { path = "../hashring", optional = true }
-membership-core = { path = "../algorithms/membership-core", optional = true }
-resilience-core = { path = "../algorithms/resilience-core", optional = true, features = ["atomic"] }
-coordination-core = { path = "../algorithms/coordination-core", optional = true, features = ["lock", "paxos", "saga", "election", "deadlock"] }
-replication-core = { path = "../algorithms/replication-core", optional = true, features = ["crdt", "reconcile", "quorum_register", "chain", "causal"] }
-raft-core = { path = "../raft-core", features = ["status"], default-features = false }
-paxos-core = { path = "../paxos-core", optional = true, features = ["egalitarian"] }
-paxos-driver = { path = "../drivers/paxos-driver", optional = true, features = ["flash"] }
-pbft-core = { path = "../algorithms/pbft-core", optional = true }
-pbft-driver = { path = "../drivers/pbft-driver", optional = true }
-raft-driver = { path = "../drivers/raft-driver", features = ["flash"], default-features = false }
-flashlog.path = "../io/flashlog"
-links = { path = "../io/links", optional = true, features = ["fragments", "sealed"] }
-replication-driver = { path = "../drivers/replication-driver", optional = true }
+quorum = { package = "quorate-quorum", path = "../quorum" }
+clocks = { package = "quorate-clocks", path = "../clocks", default-features = false }
+hashring = { package = "quorate-hashring", path = "../hashring", optional = true }
+membership-core = { package = "quorate-membership-core", path = "../algorithms/membership-core", optional = true }
+resilience-core = { package = "quorate-resilience-core", path = "../algorithms/resilience-core", optional = true, features = ["atomic"] }
+coordination-core = { package = "quorate-coordination-core", path = "../algorithms/coordination-core", optional = true, features = ["lock", "paxos", "saga", "election", "deadlock"] }
+replication-core = { package = "quorate-replication-core", path = "../algorithms/replication-core", optional = true, features = ["crdt", "reconcile", "quorum_register", "chain", "causal"] }
+raft-core = { package = "quorate-raft-core", path = "../raft-core", features = ["status"], default-features = false }
+paxos-core = { package = "quorate-paxos-core", path = "../paxos-core", optional = true, features = ["egalitarian"] }
+paxos-driver = { package = "quorate-paxos-driver", path = "../drivers/paxos-driver", optional = true, features = ["flash"] }
+pbft-core = { package = "quorate-pbft-core", path = "../algorithms/pbft-core", optional = true }
+pbft-driver = { package = "quorate-pbft-driver", path = "../drivers/pbft-driver", optional = true }
+raft-driver = { package = "quorate-raft-driver", path = "../drivers/raft-driver", features = ["flash"], default-features = false }
+flashlog = { package = "quorate-flashlog", path = "../io/flashlog" }
+links = { package = "quorate-links", path = "../io/links", optional = true, features = ["fragments", "sealed"] }
+replication-driver = { package = "quorate-replication-driver", path = "../drivers/replication-driver", optional = true }
 chains = { path = "../learn/chains", optional = true }
 embedded-storage = "0.3"
 [features]

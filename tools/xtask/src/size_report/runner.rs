@@ -28,9 +28,9 @@ const MANIFEST: &str = r#"[package]
 name = "runners"
 edition = "2024"
 [dependencies]
-raft-driver = { path = "../drivers/raft-driver", features = ["runner"] }
-links = { path = "../io/links", features = ["can"] }
-raft-c = { path = "../raft-c" }
+raft-driver = { package = "quorate-raft-driver", path = "../drivers/raft-driver", features = ["runner"] }
+links = { package = "quorate-links", path = "../io/links", features = ["can"] }
+raft-c = { package = "quorate-raft-c", path = "../raft-c" }
 serde.workspace = true
 "#;
 

@@ -171,7 +171,13 @@ fn slice(context: &Context, profiles: &[&str], lines: &[String]) -> Result<Optio
         let program = if *profile == "dev" {
             crate::unit::program(context, "simulator")?
         } else {
-            context.run(&mut context.cargo(&["build", "-p", "simulator", "--profile", profile]))?;
+            context.run(&mut context.cargo(&[
+                "build",
+                "-p",
+                "quorate-simulator",
+                "--profile",
+                profile,
+            ]))?;
             context.target.join(profile).join("simulator")
         };
         for line in lines {

@@ -62,7 +62,7 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
         Station::new("kv-simulation", kv_simulation),
     ];
     for package in workspace::packages(context)?.into_iter().filter(is_soaked) {
-        let name = package.name.clone();
+        let name = workspace::without_prefix(&package.name).to_owned();
         let slice = move |context: &Context, number| tests(context, &package, number).map(Some);
         stations.push(Station::new(&name, slice));
     }
@@ -261,7 +261,7 @@ mod tests {
         let libraries = workspace::libraries(&context).unwrap();
         let released = "histories reference explore search coverage hostile hostile-checked traitor \
                         crash-points topologies paxos linear determinism storm";
-        let wanted = libraries.iter().map(|it| it.name.as_str());
+        let wanted = libraries.iter().map(|it| workspace::crate_name(&it.folder));
         for name in wanted
             .chain(["kv", "files", "mesh", "cache"])
             .chain(released.split(' '))

@@ -81,7 +81,7 @@ impl<'a> Known<'a> {
             let exists = match option {
                 "-p" if self.is_in_another_workspace(value) => return Ok(()),
                 "-p" => {
-                    program = program.or(Some(value));
+                    program = program.or(Some(workspace::without_prefix(value)));
                     packages = self.packages.iter().filter(|it| it.name == value).collect();
                     !packages.is_empty()
                 }
@@ -193,7 +193,7 @@ mod tests {
             "for n in 1 2; do",
             "A=1 cargo test -p gone",
             "cargo run -p kv --example lock",
-            "cargo build -p clocks --features gone",
+            "cargo build -p quorate-clocks --features gone",
             "cargo build --profile gone",
             "cargo xtask gone",
             "cargo run --bin kv -- serve \\\n --gone",
