@@ -1,5 +1,5 @@
 //! Election bugs of other Raft implementations, each as a minimal scenario. The ids refer to the
-//! catalogue in `docs/appendix/histories.md`.
+//! catalogue in `raft-core/docs/histories.md`.
 //!
 //! | not here | why it cannot occur, or where it is |
 //! |---|---|

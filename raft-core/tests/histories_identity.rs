@@ -1,5 +1,5 @@
 //! Bugs of other Raft implementations with wiped and removed nodes, tested in a whole group. The
-//! ids refer to the catalogue in `docs/appendix/histories.md`. Single-node tests of the same rules
+//! ids refer to the catalogue in `raft-core/docs/histories.md`. Single-node tests of the same rules
 //! are in `histories_membership` and `rules_group`.
 
 use clocks::Duration;

@@ -1,4 +1,4 @@
-//! Checks that `histories.md` and `features.md` in `docs/appendix` agree with the tests that they
+//! Checks that `histories.md` and `features.md` in `raft-core/docs` agree with the tests that they
 //! name, as `file::test`.
 
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ fn root() -> PathBuf {
 
 /// The rows of a page's tables and the items of its lists, each on one line.
 fn page(name: &str) -> String {
-    let page = fs::read_to_string(root().join("docs").join(name)).expect("the page");
+    let page = fs::read_to_string(root().join("raft-core/docs").join(name)).expect("the page");
     let page = page.replace("\n  ", " ");
     let is_row = |line: &&str| line.starts_with("| ") || line.starts_with("- ");
     let rows = page.lines().filter(is_row);
@@ -20,7 +20,7 @@ fn page(name: &str) -> String {
 
 /// The known bugs of other implementations, one in each line.
 fn catalogue() -> String {
-    page("appendix/histories.md")
+    page("histories.md")
 }
 
 /// The test names in backticks.
@@ -44,7 +44,7 @@ fn file(name: &str) -> PathBuf {
 
 #[test]
 fn every_test_that_the_pages_name_exists() {
-    let page = catalogue() + &page("appendix/features.md");
+    let page = catalogue() + &page("features.md");
     let mut count = 0;
     for (file_name, test) in named(&page) {
         let path = file(file_name);

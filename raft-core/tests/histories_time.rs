@@ -1,5 +1,5 @@
 //! Bugs of other Raft implementations with randomised timeouts. The ids refer to the catalogue in
-//! `docs/appendix/histories.md`. The random numbers themselves are tested in `clocks`.
+//! `raft-core/docs/histories.md`. The random numbers themselves are tested in `clocks`.
 
 use clocks::{Duration, Instant};
 use raft_core::error::ConfigError;

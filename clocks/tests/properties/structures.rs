@@ -1,4 +1,4 @@
-//! Every public struct has its size in `docs/appendix/clock-sizes.md` and implements
+//! Every public struct has its size in `clocks/docs/sizes.md` and implements
 //! `defmt::Format`.
 
 use std::fmt::Write as _;
@@ -125,14 +125,14 @@ fn sizes_are_those_of_the_page() {
         "# Sizes of clock types\n\n\
          All memory of `clocks` is inside its values: nothing allocates, and nothing grows. This is how many bytes each takes on a\n\
          64-bit target, the larger ones for 8 processes or 4 servers; the documentation of a type says what it depends\n\
-         on. The [size report](size-report.md) has some of them on a Cortex-M0.\n\n\
+         on. The [size report](../../tools/xtask/size-report.md) has some of them on a Cortex-M0.\n\n\
          `UPDATE=1 cargo test -p quorate-clocks --features sync,itc,version,atomic,trace sizes_are` writes this page.\n\n\
          | structure | bytes |\n|---|---:|\n",
     );
     for (structure, bytes) in STRUCTURES.iter().chain(&STORAGES) {
         writeln!(page, "| `{structure}` | {bytes} |").unwrap();
     }
-    let path = root().join("../docs/appendix/clock-sizes.md");
+    let path = root().join("docs/sizes.md");
     if env::var_os("UPDATE").is_some() {
         fs::write(&path, &page).unwrap();
     }

@@ -1,4 +1,4 @@
-//! The mishaps of identity from docs/appendix/mishaps.md, with real processes.
+//! The mishaps of identity from tools/test-support/mishaps/table.md, with real processes.
 
 #![cfg(unix)]
 

@@ -11,7 +11,7 @@ use quorum::systems::{
 };
 use quorum::{Joint, Majority, Member, MemberSet, System};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/appendix/quorums.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/systems.md");
 const BEGIN: &str = "| system |";
 const PPB: u32 = 1_000_000_000;
 

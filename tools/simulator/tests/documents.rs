@@ -59,7 +59,7 @@ fn laws(names: &str) -> String {
 /// A marker in the page names the protocols whose invariants follow. `UPDATE=1` regenerates them.
 #[test]
 fn invariant_tables_match_the_code() {
-    let before = read("docs/appendix/invariants.md");
+    let before = read("tools/simulator/docs/invariants.md");
     let (mut page, mut rest, mut told) = (String::new(), before.as_str(), Vec::new());
     while let Some((head, tail)) = rest.split_once("<!-- laws of ") {
         let (names, tail) = tail.split_once(" -->\n").expect("the mark ends");
@@ -77,15 +77,15 @@ fn invariant_tables_match_the_code() {
     let missing: Vec<&str> = missing.filter(|name| !told.contains(name)).collect();
     assert!(
         missing.is_empty(),
-        "docs/appendix/invariants.md lacks the laws of {missing:?}"
+        "tools/simulator/docs/invariants.md lacks the laws of {missing:?}"
     );
     if std::env::var_os("UPDATE").is_some() {
-        fs::write(place("docs/appendix/invariants.md"), page).unwrap();
+        fs::write(place("tools/simulator/docs/invariants.md"), page).unwrap();
         return;
     }
     assert!(
         page == before,
-        "docs/appendix/invariants.md: `UPDATE=1` writes the tables anew"
+        "tools/simulator/docs/invariants.md: `UPDATE=1` writes the tables anew"
     );
 }
 

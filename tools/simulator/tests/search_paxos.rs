@@ -57,9 +57,9 @@ fn each_invariant_finds_its_fault_alone() {
 #[test]
 fn the_document_has_the_table_of_invariants() {
     let table = proof_kit::law::table(&laws());
-    let page = include_str!("../../../docs/appendix/invariants.md");
+    let page = include_str!("../docs/invariants.md");
     assert!(
         page.contains(&table),
-        "docs/appendix/invariants.md lacks\n{table}"
+        "tools/simulator/docs/invariants.md lacks\n{table}"
     );
 }

@@ -83,6 +83,11 @@ fn chapters(files: &Files) -> BTreeSet<String> {
     paths.flatten().collect()
 }
 
+/// Every page of the repository.
+fn pages(files: &Files) -> impl Iterator<Item = (&String, &String)> {
+    files.iter().filter(|(path, _)| path.ends_with(".md"))
+}
+
 fn files_in<'a>(files: &'a Files, folder: &str) -> Vec<&'a str> {
     let prefix = format!("{folder}/");
     let paths = files.keys().map(String::as_str);
@@ -118,8 +123,8 @@ fn copy_pages(root: &Path, files: &Files, to: &Path) -> Result<()> {
         }
         Ok(name)
     };
-    let pages = chapters.iter().map(|page| (page.as_str(), page.as_str()));
-    for (page, copy) in pages.chain([(SUMMARY, "SUMMARY.md")]) {
+    let copies = chapters.iter().map(|page| (page.as_str(), page.as_str()));
+    for (page, copy) in copies.chain([(SUMMARY, "SUMMARY.md")]) {
         let up = "../".repeat(copy.matches('/').count());
         let mut text = files[page].clone();
         for link in markdown::links(&files[page]).iter().rev() {

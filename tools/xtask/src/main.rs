@@ -96,12 +96,12 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "size-report",
-        what: "flash, RAM and instructions on a microcontroller, compared with docs/appendix/size-report.md: [--write]",
+        what: "flash, RAM and instructions on a microcontroller, compared with tools/xtask/size-report.md: [--write]",
         run: size_report::main,
     },
     Command {
         word: "mishaps",
-        what: "operators' mishaps on real processes, compared with docs/appendix/mishaps.md: [all | ROW | COLUMN]... [--write]",
+        what: "operators' mishaps on real processes, compared with tools/test-support/mishaps/table.md: [all | ROW | COLUMN]... [--write]",
         run: mishaps::main,
     },
     Command {

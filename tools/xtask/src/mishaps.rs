@@ -1,4 +1,4 @@
-//! The mishap table of docs/appendix/mishaps.md. The harness is the program
+//! The mishap table of tools/test-support/mishaps/table.md. The harness is the program
 //! `tools/test-support/mishaps`.
 
 use std::process::Command;

@@ -22,7 +22,7 @@ pub(crate) use hand_written::packages as hand_written_packages;
 
 const USAGE: &str = "cargo xtask mutate [CRATE]... [--seed N] [--second] [--shard I/N] \
                      [--only TEXT]... [--list] [--hand-written]";
-const PAGE: &str = "docs/appendix/surviving-mutants.md";
+const PAGE: &str = "tools/xtask/surviving-mutants.md";
 
 /// The files of `cargo xtask mutants`.
 const CENTRAL_FILES: [&str; 18] = [

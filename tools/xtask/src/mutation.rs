@@ -36,7 +36,7 @@ pub(crate) use scratch::{Copy, REACHED, SELECTOR};
 const MUTANTS: &str = "tools/simulator/museum";
 /// The mutants of the crates that the simulator does not run.
 pub(crate) const BY_TEST: &str = "tools/simulator/museum/by-test";
-const PAGE: &str = "docs/appendix/mutation-testing.md";
+const PAGE: &str = "tools/simulator/docs/mutation-testing.md";
 const RESULTS: &str = "tools/simulator/mutation-results.tsv";
 const USAGE: &str = "cargo xtask mutation [--mutant N]... [--checker NAME]... [--trials K] [--seconds-max S] [--jobs J] [--ablate] [--write] [--known] [--smoke]";
 

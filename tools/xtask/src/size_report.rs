@@ -1,7 +1,7 @@
 //! The size report: measures what the core crates cost on a microcontroller, and checks that they
 //! cannot panic.
 //!
-//! The figures must match `docs/appendix/size-report.md` exactly, so a change in cost shows in the
+//! The figures must match `tools/xtask/size-report.md` exactly, so a change in cost shows in the
 //! diff that causes it. They depend on the compiler, which the page names. With another compiler
 //! they serve as upper limits. `docs/flash-and-ram.md` has the main rows, rounded by hand.
 
@@ -25,7 +25,7 @@ use crate::tools::Context;
 use page::Table;
 pub(crate) use program::Size;
 
-const PAGE: &str = "docs/appendix/size-report.md";
+const PAGE: &str = "tools/xtask/size-report.md";
 const COMMAND: &str = "cargo xtask size-report --write";
 
 const INTRODUCTION: &str = "\

@@ -106,7 +106,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "mishaps",
-        what: "servers lose no write after operators' mishaps: a part of docs/appendix/mishaps.md, chosen by the commit",
+        what: "servers lose no write after operators' mishaps: a part of tools/test-support/mishaps/table.md, chosen by the commit",
         run: mishaps::step,
     },
     Step {
@@ -211,7 +211,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "bare-metal",
-        what: "the core crates compile without alloc, cannot panic, and take on a Cortex-M0 what docs/appendix/size-report.md says",
+        what: "the core crates compile without alloc, cannot panic, and take on a Cortex-M0 what tools/xtask/size-report.md says",
         run: bare_metal,
     },
     Step {
@@ -226,7 +226,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "boards",
-        what: "the core crates run on six CPUs in QEMU, with the sizes and instruction counts of docs/appendix/size-report.md",
+        what: "the core crates run on six CPUs in QEMU, with the sizes and instruction counts of tools/xtask/size-report.md",
         run: boards::step,
     },
     Step {

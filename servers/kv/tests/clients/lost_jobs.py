@@ -1,4 +1,4 @@
-"""Counts the acknowledged jobs that queue libraries lose while leaders are killed. See docs/appendix/lost-jobs.md."""
+"""Counts the acknowledged jobs that queue libraries lose while leaders are killed. See servers/kv/docs/lost-jobs.md."""
 
 import argparse
 import os

@@ -1,6 +1,6 @@
 //! node-io's journal beside the bare file operations, in one run.
 //!
-//! `docs/appendix/bench-libraries.md` explains the tables.
+//! `tools/bench/docs/libraries.md` explains the tables.
 
 mod append;
 mod recovery;

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a sharded kv on loopback. docs/appendix/bench-shards.md has the method. Needs Linux."""
+"""Measures a sharded kv on loopback. tools/bench/docs/shards.md has the method. Needs Linux."""
 
 import argparse
 import binascii

@@ -118,7 +118,7 @@ const HEAD: &str = "# Raft under partial partitions
 
 `raft-core` is run on every directed link graph of three, four and five nodes, with links that break and
 stay broken. This page is written by
-`cargo run --release -p quorate-simulator -- topologies --write docs/appendix/topologies.md`.
+`cargo run --release -p quorate-simulator -- topologies --write tools/simulator/docs/topologies.md`.
 
 One graph of each isomorphism class is run; the number of graphs in those classes is in parentheses.
 Each starts from a settled cluster with each node as the first leader, and from one without a leader.

@@ -1,5 +1,5 @@
 //! The name, statement and injected faults of each oracle. The tests, mutation testing and
-//! docs/appendix/invariants.md all use this list.
+//! tools/simulator/docs/invariants.md all use this list.
 
 use core::fmt;
 

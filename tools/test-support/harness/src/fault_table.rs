@@ -1,4 +1,4 @@
-//! Keeps the tables of docs/appendix/faults.md equal to what the simulations show.
+//! Keeps the tables of tools/test-support/harness/faults.md equal to what the simulations show.
 
 use std::fs::{self, File};
 
@@ -8,10 +8,7 @@ use proof_kit::{Hazard, Judge, Process, Response, Seeds, determinism, restarts};
 /// Set this environment variable to rewrite the rows instead of comparing them.
 const WRITE: &str = "WRITE_FAULT_TABLE";
 
-const PAGE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../../docs/appendix/faults.md"
-);
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/faults.md");
 
 /// The seeds `1..=count`, or others in a [soak test](crate::soak).
 pub fn seeds(count: u64) -> Seeds {
@@ -77,7 +74,7 @@ pub fn check(rows: &[String]) {
     let written: Vec<&str> = page.lines().filter(|row| name_of(row) == name).collect();
     assert_eq!(
         written, rows,
-        "docs/appendix/faults.md: run this test with {WRITE}=1"
+        "tools/test-support/harness/faults.md: run this test with {WRITE}=1"
     );
 }
 

@@ -1,4 +1,5 @@
-//! Runs the table of docs/appendix/mishaps.md: operators' ordinary mishaps against real processes.
+//! Runs the table of tools/test-support/mishaps/table.md: operators' ordinary mishaps against real
+//! processes.
 //!
 //! A row in `rows` does something to a `Cluster` of a program in `columns`. A cell passes if every
 //! acknowledged write is there afterwards, and the affected node either works or names the cause
@@ -33,10 +34,7 @@ use columns::{COLUMNS, Column};
 use rows::{ROWS, Row};
 use table::Table;
 
-const PAGE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../../docs/appendix/mishaps.md"
-);
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/table.md");
 
 /// The number of parts that CI takes turns with. A part has one cell of each row, so a new column
 /// does not make CI longer.
@@ -193,7 +191,7 @@ fn judge(options: &Options, table: &Table, (row, column): Place) -> Result<Outco
         let (seen, stated) = (outcome.word(), table.text(row.name, column.name));
         ensure!(
             options.write || table.allows(row.name, column.name, seen),
-            "the outcome is \"{seen}\", but docs/appendix/mishaps.md says \"{stated}\"; see --write"
+            "the outcome is \"{seen}\", but tools/test-support/mishaps/table.md says \"{stated}\"; see --write"
         );
         Ok(outcome)
     });

@@ -1,4 +1,4 @@
-//! The committed table, which stands in the page docs/appendix/mishaps.md.
+//! The committed table, which stands in the page tools/test-support/mishaps/table.md.
 
 use std::collections::BTreeMap;
 

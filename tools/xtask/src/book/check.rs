@@ -1,7 +1,11 @@
-//! Finds broken links, pages that the book lacks, Rust blocks that no test compiles, and
+//! Finds broken links, pages to which no link leads, Rust blocks that no test compiles, and
 //! installations that ignore a lock file.
 
-use super::{Files, SUMMARY, chapters, files_in, markdown};
+use std::collections::BTreeSet;
+
+use super::{Files, files_in, markdown};
+
+const FRONT_PAGE: &str = "README.md";
 
 const GUIDE_TESTS: &str = "tools/test-support/manual/tests/pages.rs";
 
@@ -19,7 +23,7 @@ fn other_blocks(page: &str) -> usize {
 }
 
 pub(super) fn findings(files: &Files) -> Vec<String> {
-    let (mut findings, chapters) = (Vec::new(), chapters(files));
+    let (mut findings, reached) = (Vec::new(), reached_pages(files));
     for (page, text) in files {
         let mut report = |what: String| findings.push(format!("{page}: {what}"));
         let is_page = page.ends_with(".md");
@@ -30,8 +34,8 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
         if !is_page || text.is_empty() {
             continue;
         }
-        if !chapters.contains(page) && page != SUMMARY && !page.contains("/tests/") {
-            report(format!("add it to {SUMMARY}"));
+        if !reached.contains(page) && !page.contains("/tests/") {
+            report(format!("no link leads to it from {FRONT_PAGE}"));
         }
         for link in markdown::links(text) {
             let exists =
@@ -54,6 +58,21 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
         }
     }
     findings
+}
+
+/// The pages that a reader finds by following links. A link to a folder shows its README.
+fn reached_pages(files: &Files) -> BTreeSet<String> {
+    let (mut reached, mut waiting) = (BTreeSet::new(), vec![FRONT_PAGE.to_owned()]);
+    while let Some(page) = waiting.pop() {
+        if let Some(text) = files.get(&page).filter(|_| page.ends_with(".md"))
+            && reached.insert(page.clone())
+        {
+            let links = markdown::links(text);
+            let paths = links.iter().filter_map(|link| link.resolve(&page));
+            waiting.extend(paths.flat_map(|path| [format!("{path}/README.md"), path]));
+        }
+    }
+    reached
 }
 
 /// Whether a line installs a program with the newest versions of its dependencies, which may need
@@ -90,7 +109,7 @@ mod tests {
     /// The findings of a sound repository in which one file has this text.
     fn with(path: &str, text: &str) -> String {
         let files = [
-            (SUMMARY, "- [A](a.md)\n- [B](../b/README.md)\n"),
+            (FRONT_PAGE, "- [A](docs/a.md)\n- [B](b)\n"),
             ("docs/a.md", "```rust\n```\n"),
             (GUIDE_TESTS, "\"/a.rs\""),
             (
@@ -117,7 +136,7 @@ mod tests {
             ("docs/a.md", "[a](../../b)", "../../b does not exist"),
             ("docs/a.md", "[a](../b#hidden)", "no heading #hidden"),
             ("docs/a.md", "cargo install b", "add --locked"),
-            ("docs/new.md", "# New", "docs/new.md: add it to"),
+            ("docs/new.md", "[Itself](new.md)", "docs/new.md: no link"),
             (GUIDE_TESTS, "", "docs/a.md: a Rust block"),
             ("b/src/lib.rs", "", "b/README.md: a Rust block"),
             ("b/README.md", "```rust,ignore\n```", "a Rust block"),

@@ -17,9 +17,9 @@ use super::trial::world;
 const INTRODUCTION: &str = "\
 # Mutation testing with hand-written mutants
 
-Each mutant in [tools/simulator/museum](../../tools/simulator/museum/README.md) removes one rule of a protocol or of the test harness.
+Each mutant in [tools/simulator/museum](../museum/README.md) removes one rule of a protocol or of the test harness.
 `cargo xtask mutation --write` runs the checkers against them, and writes this summary and
-[the full results](../../tools/simulator/mutation-results.tsv). That file says how much work each checker needed
+[the full results](../mutation-results.tsv). That file says how much work each checker needed
 (the median of the trials), and which invariant or test failed; `–` is a miss. A mutant's own file
 explains an expected miss.
 

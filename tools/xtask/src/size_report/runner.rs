@@ -22,7 +22,7 @@ chain of calls, where a pointer may lead to any callback that is not in the chai
 node and seals the link. The executor, the drivers and the link's constructor are not counted. No program links a panic, except
 the compiler's own for polling a finished future. `cargo xtask size-report --runner` measures only this table.
 
-The last two rows are the [small build](../sizing.md#the-small-build). In the other rows of `raft-c`, CMake would also leave out what C cannot call.";
+The last two rows are the [small build](../../docs/sizing.md#the-small-build). In the other rows of `raft-c`, CMake would also leave out what C cannot call.";
 
 const MANIFEST: &str = r#"[package]
 name = "runners"

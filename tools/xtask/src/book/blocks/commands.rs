@@ -12,8 +12,8 @@ use crate::workspace::{self, Package};
 /// The programs of the members that CI tests have to be built.
 pub(crate) fn check_commands(context: &Context) -> Result<()> {
     let (known, mut findings) = (Known::new(context)?, Vec::new());
-    for page in book::chapters(&known.files) {
-        for block in markdown::blocks(known.files.get(&page).map_or("", String::as_str)) {
+    for (page, text) in book::pages(&known.files) {
+        for block in markdown::blocks(text) {
             if ["sh", "bash", "console"].contains(&block.language)
                 && let Err(error) = known.check(&block.code)
             {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::book::markdown::{self, Block};
-use crate::book::{Files, chapters, files_in};
+use crate::book::{Files, files_in, pages};
 
 pub(super) const FOLDER: &str = "tools/test-support/manual/blocks";
 /// The crates' tests compare the blocks of these kinds in docs/WIRE.md with what they encode.
@@ -61,14 +61,14 @@ impl Plan {
                 gaps.push(format!("{FOLDER}/{name}: no CI step calls `{call}, ..)`"));
             }
         }
-        for page in chapters(files) {
-            let blocks = markdown::blocks(files.get(&page).map_or("", String::as_str));
+        for (page, text) in pages(files) {
+            let blocks = markdown::blocks(text);
             // The step `package` runs these lines.
             let is_added = |line: &str| line.starts_with("cargo add ");
             let first = blocks.iter().find(|it| it.code.lines().any(is_added));
             let packaged =
-                first.filter(|it| libraries.contains(&page) && it.code.lines().all(is_added));
-            for block in blocks.iter().filter(|it| needs_script(&page, it)) {
+                first.filter(|it| libraries.contains(page) && it.code.lines().all(is_added));
+            for block in blocks.iter().filter(|it| needs_script(page, it)) {
                 let place = format!("{page}:{}", block.line);
                 if !self.covered.contains(&place) && packaged != Some(block) {
                     gaps.push(format!(
@@ -163,7 +163,6 @@ pub(super) mod tests {
 
     fn files(page: &str, script: &str) -> Files {
         Files::from([
-            (crate::book::SUMMARY.into(), "[A](../a.md)".into()),
             ("a.md".into(), page.into()),
             (format!("{FOLDER}/b/c.sh"), format!("@page a.md\n{script}")),
             (
