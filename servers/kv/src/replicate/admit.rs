@@ -86,7 +86,9 @@ impl Admission<'_> {
             return Ok(Taken::NoRoom);
         }
 
-        let (write, cost) = self.shrink_to_budget(*write);
+        let mut payload = Vec::new();
+        let write = write.in_group_time(|| self.engine.time(), &mut payload);
+        let (write, cost) = self.shrink_to_budget(write);
         // A large write or a decimal sum waits until the log has the version for it.
         if long::must_raise_bounds_for(&cost, self.engine)
             || (cost.adds_decimals && long::must_make_sums_exact(self.engine))

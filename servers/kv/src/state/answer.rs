@@ -319,7 +319,7 @@ fn read_served(
         Read::Type(key) => encoder.simple(type_of(key)),
         Read::Typed(key, ref read) => read.inner().answer(store, key, clock, encoder)?,
         Read::Bits(key, read) => read.answer(store, key, now, encoder)?,
-        Read::Dump(key) => store.dump(key, now, encoder),
+        Read::Dump(key) => store.dump(key, clock, encoder),
         Read::Inspect(key, aspect) => aspect.answer(store, key, now, encoder),
         Read::Follow(ref follow, _) => Following::new(follow).answer(store, now, encoder),
         Read::Expiry(key, unit) => encoder.integer(expiry(store, key, unit, now, ahead)),

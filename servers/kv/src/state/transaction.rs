@@ -47,8 +47,8 @@ pub struct Queue {
     /// Whether a command runs a script or publishes a message. All commands are then
     /// [executed speculatively](crate::io::script::Attempt) first.
     pub is_speculative: bool,
-    /// Whether a command is an `XCLAIM … TIME`, whose date `set_times` cannot convert. In a group
-    /// with an offset, the commands are then executed speculatively too.
+    /// Whether a command [has a date](Write::has_delivery_date) that `set_times` cannot convert. In
+    /// a group with an offset, the commands are then executed speculatively too.
     pub has_delivery_date: bool,
     /// Whether a command was refused, so that `EXEC` will abort.
     pub is_refused: bool,

@@ -3,7 +3,7 @@
 use kv::command::{self, Command};
 use kv::operation::version_of;
 use kv::store::{Outcome, Store};
-use kv::timestamp::Timestamp;
+use kv::timestamp::Now;
 use kv::version::Version;
 use resp::Protocol;
 use resp::encode::Encoder;
@@ -28,13 +28,21 @@ const VALUES: [&str; 7] = [
 
 /// The reply to a read, and its steps.
 fn read(store: &Store, text: &str) -> (Vec<u8>, usize) {
+    read_with_offset(store, text, 0)
+}
+
+fn read_with_offset(store: &Store, text: &str, ahead: i64) -> (Vec<u8>, usize) {
+    let now = Now {
+        ahead,
+        ..store.clock().into()
+    };
     let (mut out, mut steps) = (Vec::new(), None);
     kv::answer::for_each_request(&request(text), |args| {
         let Ok(Command::Read(read)) = command::parse(args) else {
             panic!("{text}")
         };
         steps = Encoder::new(&mut out, Protocol::Resp2).within(64 << 20, |encoder| {
-            kv::answer::read(store, &read, store.clock().into(), encoder);
+            kv::answer::read(store, &read, now, encoder);
         });
     });
     (out, steps.unwrap())
@@ -57,12 +65,20 @@ fn restore_request(ttl: &str, payload: &[u8], options: &[&str]) -> Vec<u8> {
 }
 
 fn restore_entry(payload: &[u8]) -> Vec<u8> {
+    restore_entry_with_offset(payload, 0)
+}
+
+fn restore_entry_with_offset(payload: &[u8], ahead: i64) -> Vec<u8> {
+    let now = Now {
+        ahead,
+        ..Now::default()
+    };
     let mut bytes = Vec::new();
     kv::answer::for_each_request(&restore_request("0", payload, &[]), |args| {
         let Ok(Command::Write(write)) = command::parse(args) else {
             panic!()
         };
-        bytes = encoded(write.change(Timestamp(0).into()));
+        bytes = encoded(write.in_group_time(|| now, &mut Vec::new()).change(now));
     });
     bytes
 }
@@ -100,7 +116,10 @@ fn a_forged_payload_is_refused_or_is_a_value_that_commands_can_use() {
             let (mut store, mut forged) = (Store::default(), payload[..len].to_vec());
             forged[at] = byte;
             forged.extend(crc32fast::hash(&forged).to_le_bytes());
-            if store.apply(&decoded(&restore_entry(&forged))) != Outcome::Done {
+            let outcome = store.apply(&decoded(&restore_entry(&forged)));
+            let shifted = restore_entry_with_offset(&forged, 1000);
+            assert_eq!(Store::default().apply(&decoded(&shifted)), outcome);
+            if outcome != Outcome::Done {
                 assert!(store.is_empty());
                 continue;
             }
@@ -115,6 +134,26 @@ fn a_forged_payload_is_refused_or_is_a_value_that_commands_can_use() {
             let is_new = newest.ends_with(b"new\r\n$1\r\nv\r\n") || newest.starts_with(b"-");
             assert!(is_new || store.is_empty());
         }
+    }
+}
+
+#[test]
+fn an_offset_changes_all_times_of_a_restored_value_and_nothing_else() {
+    const AHEAD: i64 = 5000;
+    let groups = format!(
+        "{}; XGROUP CREATECONSUMER k g idle; XGROUP CREATE k h 0 ENTRIESREAD 0; \
+         XREADGROUP GROUP h d COUNT 1 STREAMS k >; XREADGROUP GROUP h e STREAMS k >",
+        VALUES[6]
+    );
+    for text in VALUES.into_iter().chain([&*groups]) {
+        let ((original, payload), mut store) = (dumped(text), Store::default());
+        let entry = restore_entry_with_offset(&payload, AHEAD);
+        assert_eq!(store.apply(&decoded(&entry)), Outcome::Done);
+        for text in ["XINFO STREAM k FULL", "DUMP k"] {
+            assert_eq!(read_with_offset(&store, text, AHEAD), read(&original, text));
+        }
+        let is_shifted = !store.entries().eq(original.entries());
+        assert_eq!(is_shifted, text.starts_with("XADD"));
     }
 }
 

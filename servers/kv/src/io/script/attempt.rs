@@ -155,6 +155,8 @@ impl<'a> Attempt<'a> {
 
     /// The body of `write`, which runs within the remaining budget.
     fn try_write(&mut self, write: &Write<'_>, encoder: &mut Encoder<'_>) {
+        let mut payload = Vec::new();
+        let write = &write.in_group_time(|| self.now, &mut payload);
         let operation @ Operation { change, .. } = write.operation(self.now);
         // The write's reply and effect depend on its keys, so they join the read set too.
         change.keys(&mut |key| {

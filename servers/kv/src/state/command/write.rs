@@ -149,6 +149,20 @@ impl<'a> Write<'a> {
         self.change(Now::default()).string_bytes()
     }
 
+    /// Converts the times in the payload of a `RESTORE` from the wall clocks to the group's time.
+    /// [`operation`](Self::operation) cannot do that, because the new payload needs a `buffer`.
+    /// `now` is called only for a `RESTORE`.
+    pub fn in_group_time(self, now: impl FnOnce() -> Now, buffer: &'a mut Vec<u8>) -> Self {
+        if let Self::Restore(key, at, mut dump) = self
+            && let Some(payload) = dump.shifted(now().ahead)
+        {
+            *buffer = payload;
+            dump.payload = buffer;
+            return Self::Restore(key, at, dump);
+        }
+        self
+    }
+
     /// The operation to replicate if the leader accepts the command at `now`.
     pub fn operation(&self, now: Now) -> Operation<'a> {
         let (stamp, change) = match *self {
@@ -234,11 +248,12 @@ impl<'a> Write<'a> {
         }
     }
 
-    /// Whether the write is an `XCLAIM … TIME`, whose change has a second time besides that of
-    /// [`when`](Self::when).
+    /// Whether the write has a date besides the time of [`when`](Self::when): it is an
+    /// `XCLAIM … TIME`, or the `RESTORE` of a stream with consumers.
     pub fn has_delivery_date(&self) -> bool {
         match *self {
             Self::Typed(_, mut change) => delivery_date(&mut change).is_some(),
+            Self::Restore(_, _, dump) => dump.has_times(),
             _ => false,
         }
     }

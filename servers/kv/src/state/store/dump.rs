@@ -14,17 +14,24 @@
 //! client, so `RESTORE` encodes the decoded value again and requires the same bytes. That rules out
 //! a false footprint, and items that are repeated or out of order. Every replica decodes the
 //! payload from the log, so all releases must accept exactly the same payloads.
+//!
+//! A stream has the times of its consumers and deliveries. In a client's payload they go by the
+//! wall clocks, which groups have in common. In the log they go by the group's time, so the leader
+//! [converts](crate::state::command::Write::in_group_time) them first.
 
 use resp::encode::Encoder;
 
 use super::entry::Entry;
 use super::{Estimate, Footprint, Input, Outcome, Store, VALUE_BYTES_MAX};
-use crate::base::timestamp::Timestamp;
+use crate::base::timestamp::{Now, Timestamp};
 use crate::state::operation::{Layout, layout};
+use crate::state::types::stream::saved_times;
 use crate::state::types::{Collection, Value};
 
 /// The magic and the version byte.
 const HEAD: &[u8] = b"kv-value\x01";
+/// The first byte of a saved stream.
+const STREAM_TAG: u8 = 1;
 const REFUSED: &str = "ERR DUMP payload version or checksum are wrong: RESTORE takes only what \
      kv's DUMP returned; to copy keys from Redis or Valkey, use `kv import`";
 const TOO_LONG: &str = "ERR the payload would exceed the 1 MiB that RESTORE takes: use COPY, \
@@ -67,6 +74,32 @@ impl<'a> Dump<'a> {
         (crc32fast::hash(body).to_le_bytes() == *checksum).then_some((footprint, is_string, rest))
     }
 
+    /// The times in the payload, as `saved_times` gives them. Only a stream with consumers has any.
+    fn times(self) -> Vec<(usize, Timestamp)> {
+        match self.open() {
+            Some((_, false, [STREAM_TAG, saved @ ..])) => saved_times(saved).unwrap_or_default(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether the payload has times, which depend on the group's offset.
+    pub(crate) fn has_times(self) -> bool {
+        !self.times().is_empty()
+    }
+
+    /// The payload with `millis` added to its times, or `None` if that changes nothing.
+    pub(crate) fn shifted(self, millis: i64) -> Option<Vec<u8>> {
+        let times = (millis != 0).then(|| self.times());
+        let times = times.filter(|times| !times.is_empty())?;
+        let mut out = self.payload.split_last_chunk::<4>()?.0.to_vec();
+        for (distance, time) in times {
+            let start = out.len() - distance;
+            *out[start..].first_chunk_mut()? = time.saturating_add(millis).0.to_le_bytes();
+        }
+        crc32fast::hash(&out).put(&mut out);
+        Some(out)
+    }
+
     /// Builds the map entry for `key` from the payload. `None` if the payload is invalid.
     fn decode(self, key: &[u8], expiry: Option<Timestamp>) -> Option<Entry> {
         let (_, is_string, mut rest) = self.open()?;
@@ -105,13 +138,19 @@ impl<'a> Dump<'a> {
 
 impl Store {
     /// Writes the reply to `DUMP`.
-    pub(crate) fn dump(&self, key: &[u8], now: Timestamp, encoder: &mut Encoder<'_>) {
-        match self.held(key, now) {
+    pub(crate) fn dump(&self, key: &[u8], now: Now, encoder: &mut Encoder<'_>) {
+        match self.held(key, now.time) {
             None => encoder.null(),
             // The request exceeds its work budget, and gets an error instead.
             Some(value) if !encoder.spend(value.footprint()) => {}
             Some(value) => match encode(value) {
-                Some(payload) => encoder.bulk(&payload),
+                Some(payload) => {
+                    let dump = Dump {
+                        payload: &payload,
+                        replaces: false,
+                    };
+                    encoder.bulk(&dump.shifted(-now.ahead).unwrap_or(payload));
+                }
                 None => encoder.error(TOO_LONG),
             },
         }

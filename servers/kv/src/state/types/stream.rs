@@ -18,6 +18,7 @@ mod group;
 mod group_command;
 mod info;
 mod operation;
+mod times;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,6 +36,7 @@ pub use group::{Claimed, Consumer, Delivery, Group};
 pub use operation::{
     Claim, Delivered, GroupChange, GroupRead, Id, Keep, Position, StreamChange, Trim,
 };
+pub(crate) use times::saved_times;
 
 /// The most entries that one read delivers from one stream, whatever its `COUNT`. Consumers ask
 /// again anyway. This must never change, because all replicas have to agree on it.

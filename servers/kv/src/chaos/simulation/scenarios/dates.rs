@@ -1,9 +1,14 @@
 //! The dates that clients send and receive, in a group whose time has an offset.
 
+use core::cell::RefCell;
+
+use resp::reply::Reply;
+
 use super::{HOUR_MILLIS, SECOND, ask, play, set_clocks, sleep};
 use crate::chaos::simulation::clients::{Answer, Client};
 use crate::chaos::simulation::operator;
 use crate::chaos::simulation::world::World;
+use crate::io::client::Connection;
 use crate::state::archive;
 
 fn date(world: &World) -> u64 {
@@ -76,6 +81,64 @@ fn the_date_of_a_claim_goes_by_the_wall_clocks() {
             let pending = client.insist("XPENDING jobs workers - + 1").await;
             let idle: u64 = pending.lines().nth(2).unwrap()[1..].parse().unwrap();
             assert!(idle.abs_diff(seconds * 1000) < 1000, "{form}: {pending}");
+        }
+    });
+}
+
+/// Sends a command to the leader alone, in a transaction and in a script. Returns the strings among
+/// the replies. `@` in the command stands for `payload`, and `#` for the number of the form.
+async fn in_each_form(world: &World, command: &str, payload: &[u8]) -> Vec<Vec<u8>> {
+    let address = world.host(world.leader().unwrap()).settings.listen;
+    let mut connection = Connection::open(address).await.unwrap();
+    let mut strings = Vec::new();
+    let forms = [
+        "?",
+        "MULTI;?;EXEC",
+        "EVAL return(redis.call(unpack(ARGV))) 0 ?",
+    ];
+    for (number, form) in forms.iter().enumerate() {
+        let lines = form.replace('?', command).replace('#', &number.to_string());
+        for line in lines.split(';') {
+            let words = Vec::from_iter(line.split(' ').map(|word| match word {
+                "@" => payload,
+                _ => word.as_bytes(),
+            }));
+            let string = |reply: &Reply<'_>| match reply {
+                Reply::Bulk(bytes) => Some(bytes.to_vec()),
+                _ => None,
+            };
+            let read = |reply: &Reply<'_>| match reply {
+                Reply::Array(replies) => string(&replies[0]),
+                _ => string(reply),
+            };
+            strings.extend(connection.call(&words, read).await.unwrap());
+        }
+    }
+    strings
+}
+
+#[test]
+fn a_restored_stream_keeps_its_idle_times_in_a_group_with_another_offset() {
+    let dumps = RefCell::new(Vec::new());
+    play_with_offsets(async |world| {
+        let payloads = in_each_form(world, "DUMP jobs", b"").await;
+        assert_eq!(payloads, [&payloads[0][..]; 3]);
+        dumps.borrow_mut().push((date(world), payloads[0].clone()));
+    });
+    let dumps = dumps.into_inner();
+    // All simulations begin at the same date.
+    play_with_offsets(async |world| {
+        sleep(5 * SECOND).await;
+        for (delivered, payload) in &dumps {
+            in_each_form(world, "RESTORE copy# 0 @ REPLACE", payload).await;
+            for key in ["copy0", "copy1", "copy2"] {
+                let info = ask(world, &format!("XINFO STREAM {key} FULL")).await;
+                assert_dates(&info, 4, *delivered);
+                let pending = ask(world, &format!("XPENDING {key} workers - + 1")).await;
+                let idle: u64 = pending.lines().nth(2).unwrap()[1..].parse().unwrap();
+                let error = idle.abs_diff(date(world) - delivered);
+                assert!(error < 1000, "{key}: {pending}");
+            }
         }
     });
 }
