@@ -17,7 +17,7 @@ for_both! {
     #[slow] a_write_in_place_that_finds_the_disk_full_is_repeated;
     #[slow] a_torn_last_batch_is_dropped_and_logged;
     #[slow] a_node_whose_journal_fails_exits_with_the_reason;
-    #[slow] a_node_that_cannot_store_its_offset_says_not_to_restart_until_it_has;
+    #[slow] a_node_that_cannot_store_its_offset_refuses_writes_until_it_has;
 }
 
 const BLOCK_BYTES: u64 = 4096;
@@ -211,7 +211,7 @@ fn a_node_whose_journal_fails_exits_with_the_reason(protocol: &str) {
     assert!(said.contains("the journal could not be written"), "{said}");
 }
 
-fn a_node_that_cannot_store_its_offset_says_not_to_restart_until_it_has(protocol: &str) {
+fn a_node_that_cannot_store_its_offset_refuses_writes_until_it_has(protocol: &str) {
     let node = Node::alone(protocol);
     // A leader answers only once it has taken the group's time from its wall clock. A clock that
     // was set back before that would leave no offset to store.
@@ -224,9 +224,13 @@ fn a_node_that_cannot_store_its_offset_says_not_to_restart_until_it_has(protocol
     wait_until("the warning", || {
         node.log().contains("the file `clock` yet")
     });
-    assert!(node.log().contains("do not restart"), "{}", node.log());
+    let refusal = node.connect().call(&["SET", "key", "2"]);
+    let is_clear = refusal.starts_with("-MISCONF") && refusal.contains("do not restart");
+    assert!(is_clear, "{refusal}");
+    assert_eq!(node.connect().call(&["GET", "key"]), "1");
 
     fs::remove_dir(&path).unwrap();
     wait_until("the file", || node.log().contains("`clock` is stored now"));
     assert!(path.is_file());
+    assert_eq!(node.connect().call(&["SET", "key", "3"]), "+OK");
 }

@@ -156,6 +156,8 @@ struct Usage {
     /// The last snapshot failed for lack of space. The node then counts as on reserve, because a
     /// longer log would leave even less space.
     is_save_stuck: AtomicBool,
+    /// The offset of the group's time is only in memory, so a restart could expire keys early.
+    is_offset_unstored: AtomicBool,
     free_bytes: AtomicU64,
 }
 
@@ -204,9 +206,14 @@ impl Storage {
         })?;
         let mut incoming = Incoming::default();
         let mut unstored = BTreeMap::new();
-        let jobs = Queue::spawn("files", STORE_INTERVAL, move |job| match job {
-            Some(job) => job_runner.run(job, &mut reader, &mut incoming, &mut unstored),
-            None => {
+        let mut retried = Instant::now();
+        let jobs = Queue::spawn("files", STORE_INTERVAL, move |job| {
+            if let Some(job) = job {
+                job_runner.run(job, &mut reader, &mut incoming, &mut unstored);
+            }
+            // Writes may wait for a retry, so a steady flow of other jobs must not put it off.
+            if retried.elapsed() >= STORE_INTERVAL {
+                retried = Instant::now();
                 for (name, bytes) in unstored.clone() {
                     job_runner.store(name, bytes, &mut unstored);
                 }
@@ -308,6 +315,11 @@ impl Storage {
     /// for deletions.
     pub fn is_on_reserve(&self) -> bool {
         self.usage.is_on_reserve.load(Relaxed) || self.usage.is_save_stuck.load(Relaxed)
+    }
+
+    /// Whether the last attempt to store the offset of the group's time has failed.
+    fn is_offset_unstored(&self) -> bool {
+        self.usage.is_offset_unstored.load(Relaxed)
     }
 
     /// Stores the reason why the node must not run as this member again, so that its next start is
@@ -429,7 +441,17 @@ impl Worker {
         bytes: Vec<u8>,
         unstored: &mut BTreeMap<&'static str, Vec<u8>>,
     ) {
-        let Err(error) = node_io::file::store(&mut self.snapshots.folder(), name, &bytes) else {
+        let folder = &mut self.snapshots.folder();
+        let stored = if name == offset::CLOCK {
+            let stored = offset::store(folder, &bytes);
+            self.usage
+                .is_offset_unstored
+                .store(stored.is_err(), Relaxed);
+            stored
+        } else {
+            node_io::file::store(folder, name, &bytes)
+        };
+        let Err(error) = stored else {
             if unstored.remove(name).is_some() {
                 tracing::info!("the file `{name}` is stored now");
             }
@@ -437,7 +459,7 @@ impl Worker {
         };
         if unstored.insert(name, bytes).is_none() {
             let advice = if name == offset::CLOCK {
-                offset::UNSTORED
+                offset::ADVICE
             } else {
                 ""
             };

@@ -145,6 +145,30 @@ fn a_group_that_began_with_wrong_clocks_keeps_locks_and_dates_through_a_full_sto
 }
 
 #[test]
+fn clocks_that_are_corrected_on_full_disks_end_no_lock_early_after_a_full_stop() {
+    play(async |world| {
+        let set_capacities = |bytes| {
+            for id in 1..=3 {
+                world.host(id).machine.set_capacity(bytes);
+            }
+        };
+        set_clocks(world, &[1, 2, 3], -2 * HOUR_MILLIS);
+        operator::found(world).await;
+        let check = lock(world).await;
+        // The first correction finds no stored offset, and the second an outdated one.
+        for error in [-HOUR_MILLIS, 0] {
+            set_capacities(Some(0));
+            set_clocks(world, &[1, 2, 3], error);
+            sleep(SECOND).await;
+            (1..=3).for_each(|id| world.host(id).cut_power(SECOND));
+            set_capacities(None);
+            settle(world).await;
+            check().await;
+        }
+    });
+}
+
+#[test]
 fn a_node_that_has_missed_a_full_stop_does_not_bring_its_time_back() {
     play(async |world| {
         operator::found(world).await;

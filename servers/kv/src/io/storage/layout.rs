@@ -140,6 +140,7 @@ fn remove_node(directory: &mut dyn Directory) -> Result<(), Error> {
         let is_from_backup =
             [LINEAGE, super::offset::CLOCK, password::MARKER].contains(&history::stem(name));
         is_from_backup
+            || super::offset::is_stopgap(name)
             || is_built_file(name)
             || super::snapshots::is_own(name)
             || history::is_own(name)

@@ -3,14 +3,15 @@
 //! Both replication engines pass the result of each journal (write-ahead log) write to
 //! [`Trouble::record`]. After a failure they pause, retry, and refuse client writes meanwhile. They
 //! also refuse all writes but deletions while the node is [on reserve](Storage::is_on_reserve): the
-//! disk is full, except for space that was set aside.
+//! disk is full, except for space that was set aside. The same holds while the offset of the
+//! group's time cannot be stored.
 
 use std::time::Duration;
 
 use anyhow::bail;
 use tracing::{error, info};
 
-use super::{Failure, ON_RESERVE, Storage};
+use super::{Failure, ON_RESERVE, Storage, offset};
 use crate::base::watch::Instant;
 use crate::state::command::Write;
 
@@ -55,6 +56,7 @@ impl Trouble {
     /// accepted.
     pub fn refusal(&self, storage: &Storage) -> Option<&str> {
         self.text()
+            .or(storage.is_offset_unstored().then_some(offset::UNSTORED))
             .or(storage.is_on_reserve().then_some(ON_RESERVE))
     }
 
