@@ -140,6 +140,10 @@ impl<S: StateMachine> Handle<S> {
     /// retry until there is an answer, or until the call fails with [`Error::KeyExpired`]. Only the
     /// node that has returned `Unknown` can give that error, and only until it restarts.
     ///
+    /// That node gives the error from a few seconds before the key's retention is over, unless an
+    /// answer has come meanwhile. It remembers at least the latest 131,072 such keys, or 4,096 for
+    /// each group of a `Host`. Any other retry after the retention applies the command again.
+    ///
     /// A key has 1 to 255 bytes, such as a UUID or the `Idempotency-Key` of an HTTP request. The
     /// cluster remembers it for [`Settings::key_retention`], through restarts and snapshots. With
     /// about 1.8 million keys of 16 bytes the table is full, and refuses new ones. The newest 64
@@ -258,6 +262,9 @@ impl<S> Handle<S> {
     /// **Let only an operator make this call, at one node, and no supervisor repeat it.** A node
     /// that has lost its directory, and is cut off from its cluster, would create a second one.
     ///
+    /// If a cluster knows the node's address under another id, remove that id there, and add the
+    /// node. If the cluster that knows it is gone for good, restart the node before this call.
+    ///
     /// It fails with [`Error::Refused`] if the node [is in a cluster](super::Refusal::InCluster),
     /// is [known to one](super::Refusal::KnownTo), or is an [initial
     /// member](super::Refusal::InitialMember). The node then goes on as before. After
@@ -274,8 +281,21 @@ impl<S> Handle<S> {
 
     /// Adds a voter, and ends when it has caught up and votes. Start that node with
     /// [`start`](super::Builder::start) or [`join`](super::Builder::join), before or after this
-    /// call. It gets a snapshot, which replaces its state; the manual's page on membership has the
-    /// exceptions.
+    /// call. It gets a snapshot, which replaces its state. It first saves that state as a backup,
+    /// and refuses the snapshot while that fails.
+    ///
+    /// A sender that still has the log from its first entry sends that instead in these cases:
+    ///
+    /// - The cluster is still forming.
+    /// - The sender has no snapshot, and [`Settings::hold_version`] is set.
+    /// - The snapshot fails, or the state panics while it is made.
+    /// - The sender's `VERSION` is not committed yet, and the new member has an older one.
+    ///
+    /// A member whose first state differs from the cluster's gets no log, and waits with an alarm.
+    /// If the first states cannot be compared, it gets the log, and the leader warns. If that
+    /// member lacks the cluster's first data, remove the cause, and start it again with an empty
+    /// directory and an empty state. None of this can happen after the first snapshot of
+    /// `create_cluster`.
     ///
     /// If the node is already a member, the call changes its address, promotes it if it is a
     /// learner, and ends once the node at that address has the data.
@@ -359,8 +379,7 @@ impl<S> Handle<S> {
     ///
     /// It commits an empty entry, and succeeds once a majority without that member has stored and
     /// applied it. So it can fail for as long as the cluster is overloaded. During a change of the
-    /// members, both the old and the new voters must have such a majority. A member that runs
-    /// release 3 is counted only if the call is made at the leader.
+    /// members, both the old and the new voters must have such a majority.
     ///
     /// After another member's start, it waits until that member's state has been compared with the
     /// others, because a member that differs is about to stop.

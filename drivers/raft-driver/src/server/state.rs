@@ -64,23 +64,125 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// the same answers. So `apply` reads no clock, draws no random number, and does not depend on the
 /// order of a `HashMap`. [`Context`] has a time on which all members agree.
 ///
-/// A node stores the state with which it begins, and restores that if a later start passes another
-/// while there is no snapshot. So a new `Default` changes only clusters that are created later.
-///
 /// On a real node, every method that takes `self` runs on a thread of the node, and so does `drop`.
 /// So a state may block on an async runtime, as tokio's `Handle::block_on` does.
 ///
 /// A later release of the program applies the old log again, so a changed rule must ask
-/// [`Context::version`]. A member stops at a field with a value that its program does not have, so
-/// use a new field only once [`Status::common_version`](super::Status::common_version) allows it.
-/// The manual's page "Changing your program" has the steps for each kind of change.
+/// [`Context::version`]. The manual's page "Changing your program" has the steps for each kind of
+/// change. The sections below have the details and the rare cases.
 ///
-/// Commands, answers and serde snapshots are stored as MessagePack with field names. As in JSON,
-/// `Some(None)` would be read back as `None`, and so would an `Option<serde_json::Value>` with a
-/// null. So a command with such a value is refused, an answer is not kept for a retry, and a
-/// snapshot fails. Unlike in JSON, `IpAddr` and `SocketAddr` cannot be read back under serde's
-/// `tag`, `untagged` or `flatten`. A `Vec<u8>` in a command is stored as bytes, except under those
-/// three attributes. There, and in answers and states, mark large ones with `serde_bytes`.
+/// # The first state
+///
+/// The log builds on the state with which a node begins, until there is a snapshot. The node stores
+/// that state in a file `first-state-…`. Once the node has a cluster, each start compares the file
+/// with the state that the program passes:
+///
+/// - If they are equal, the node keeps the program's state, with the fields that serde skips. Empty
+///   fields and the order of maps do not count, but the order of a `HashSet` may.
+/// - If they differ, the node reads the file like a snapshot, through `upgrade` if it is of an
+///   earlier version. So a new `Default` changes only clusters that are created later. A program
+///   that is rolled back cannot read the file of a later version.
+/// - If they differ and the file is empty, the node does not start. The file is empty if the disk
+///   was full, or if serde cannot read the state back. A start with the right state writes it
+///   again.
+///
+/// For a state with an `applied_index`, the file holds only a digest. The node refuses another
+/// database of the same version whose index is zero.
+///
+/// Members also compare their first states with each other, ignoring the order of lists. They do so
+/// only if their programs have the same version and write the same fields. A [`Streamed`] state
+/// needs a `DIGEST` for this, and `Settings::without_comparison` turns it off.
+///
+/// If a node has adopted the wrong state and has saved no snapshot since, remove the file while the
+/// node is down. Its next start adopts the state that it is given.
+///
+/// # Values that serde cannot read back
+///
+/// Commands, answers and serde snapshots are stored as MessagePack with field names. serde writes
+/// some values that it cannot read, or reads as another value:
+///
+/// | Value | What to use instead |
+/// |---|---|
+/// | a `Some` that is encoded as nil: `Some(None)`, `Some(())`, `Some(Value::Null)` | an enum of your own, or a `deserialize_with` that reads the `Some` back |
+/// | a variant of an `untagged` enum that an earlier variant fits too | an enum with a tag |
+/// | a field that `skip_serializing_if` leaves out, and whose default is another value | the same value for both |
+/// | a field with `skip_deserializing` and a value | `skip`; if it is stored already, also an `IgnoredAny` under its name |
+/// | an IPv6 `SocketAddr` with a scope | its text |
+/// | an `IpAddr`, a `SocketAddr` or a `u128` under `tag`, `untagged` or `flatten` | its text |
+/// | 1,024 levels of nesting in a state, or 256 in a command or an answer | a flatter type |
+/// | 512 levels of nesting in a command, if its enums are counted too | a flatter type |
+///
+/// The node reads back what it writes. It refuses a command with such a value, does not keep such
+/// an answer for a retry, and lets such a snapshot fail. The check compares types, variants, fields
+/// and lengths, but not numbers or texts. So it misses a skipped field, two `untagged` variants of
+/// the same form, and a mistake in your own `Serialize`. `testing::check_state` finds those.
+///
+/// A snapshot above `Settings::read_back_bytes_max` is not read back. It still fails if it has a
+/// `Some` of nil or a scope, but the other values go unnoticed. A smaller state with one of those
+/// two values is also encoded and read back in memory. So is a part that a `Streamed` state writes
+/// with [`Frozen::write`].
+///
+/// # Fields and variants that a program does not have
+///
+/// A member stops at a command with a field that its program does not have. It does not start from
+/// such a snapshot or backup either. The error names the field, and quotes no value. Nothing is
+/// lost, so restart the member with a program that reads the field.
+///
+/// An unknown field is skipped if its value is nil, false, zero or empty. Sixteen zero bytes count
+/// as zero, as in a `u128`. So give a new field such a default, and do not let `Some(0)` differ
+/// from `None`. Any other default needs `skip_serializing_if`, and so does a new field of a type
+/// with `deny_unknown_fields`.
+///
+/// A member also stops at an unknown variant, even if the enum has `#[serde(other)]`. To drop a
+/// stored variant on purpose, write `#[serde(other, alias = "Name")]`.
+///
+/// These checks have three gaps:
+///
+/// - **Under `tag`, `untagged` or `flatten`, an unknown field is found only in a command.** In a
+///   snapshot it is skipped, so an optional field that you rename loses its values. Check such
+///   types with `testing::replay`.
+/// - serde hides the variants of an enum that has `tag` without `content`. It also hides those of
+///   an enum inside such a type, an `untagged` one or a flattened one. There an unknown variant is
+///   found only in a field of a command of a later version. So **keep `other` out of such enums**.
+/// - The node does not see what your own database drops. For a state on disk it checks commands,
+///   and snapshots that are read with serde or [`SnapshotReader::value`].
+///
+/// # Types without field names
+///
+/// A tuple is stored as a list, and a program refuses a list that is longer than its own. So old
+/// members stop at a command with a new field, even an empty one. A newtype is stored as its
+/// content, and a unit variant as its name, so a new field changes their whole encoding. A newtype
+/// around a struct is safe, because that struct can gain fields.
+///
+/// An `untagged` enum can add a command beside such a type. serde takes the first variant that
+/// fits, so put the old command first, and add `deny_unknown_fields`. That wrapper is not safe if
+/// the command has a `Vec<u8>`. In that case keep the type, and reserve a value of one of its
+/// fields for the new command.
+///
+/// # Bytes
+///
+/// A `Vec<u8>` in an answer or a state is stored as a list of numbers. In a command it is stored as
+/// a byte string, unless the command has any bytes under `untagged`, `flatten`, or `tag` without
+/// `content`. serde visits each byte in both cases. A field with `serde_bytes`, or of the type
+/// `bytes::Bytes`, is always stored as a byte string, and is copied as a whole.
+///
+/// Every program that reads such a command must accept the byte string. That concerns the next
+/// release, which replays the log, and the previous one during a rollout.
+///
+/// | Change of the field's type | What happens to an old command | What to do |
+/// |---|---|---|
+/// | to `serde_bytes`, `Bytes`, or another collection of integers | It is read as before. | Nothing. |
+/// | `tag` without `content`, or `flatten`, around the bytes | The member stops. | Mark the field with `serde_bytes`. |
+/// | `untagged` around the bytes, also on one variant of their enum | **It is read as any other variant that fits.** Otherwise the member stops. | Add a new command instead. |
+/// | to `String`, `serde_json::Value`, or items such as `Option<u8>` or a newtype | The member stops, except at a `String` of valid UTF-8. | Add a new command instead. |
+/// | to an array | The member stops at bytes of another length. | Add a new command instead. |
+///
+/// A previous release that collects unknown fields in a flattened map of `serde_json::Value` cannot
+/// read a byte string either. So leave a new `Vec<u8>` in such a struct empty until the rollout has
+/// ended.
+///
+/// `testing::replay` finds these faults only in a recorded command whose bytes are not empty. So
+/// record one with text, and one with long binary data.
 #[doc(alias("RaftStateMachine", "FSM", "App"))]
 pub trait StateMachine: Send + 'static {
     /// A change of the state. Later versions of the program must still be able to read the commands
@@ -99,11 +201,29 @@ pub trait StateMachine: Send + 'static {
     /// Use `Some(Frozen::write)` if snapshots already have this property: they hold no `HashMap`,
     /// `HashSet` or anything local to a member. Raise `VERSION` when the bytes change.
     ///
-    /// Members compare their states after a start and after commands, and one that differs from a
-    /// majority stops. By default they hash a serde snapshot, ignoring empty fields and the order of
-    /// maps and sequences. With `DIGEST` the order counts too, and a member that has stopped does
-    /// not start again from its directory. Any other snapshot, such as [`Streamed`], is compared in
-    /// this way only if `DIGEST` is set.
+    /// Members of the same version compare their states after a start and after commands. The
+    /// leader commits an entry at which each member freezes its state and hashes it. A member that
+    /// differs from a majority of the voters stops. The others raise an alarm until the next
+    /// comparison.
+    ///
+    /// | Snapshot | What is hashed | After the stop |
+    /// |---|---|---|
+    /// | written by serde | its values, without empty fields, and with maps and sequences in any order | The member starts again, but only votes until a comparison agrees. |
+    /// | with a `DIGEST` | the bytes that this function writes | The member does not start again from that directory. |
+    /// | any other, such as [`Streamed`] | nothing, except its bytes for `verify` | No member stops. |
+    ///
+    /// Without a `DIGEST`, some differences only raise the alarm. That holds if the programs
+    /// visibly write their states differently, as when a field was added, renamed or retyped
+    /// without a new `VERSION`. It also holds for a state with more than about a thousand fields
+    /// and variants.
+    ///
+    /// No comparison sees a skipped field, so `apply` must never depend on one. If two of three
+    /// members lose it in a restart, the correct member is the one that stops.
+    ///
+    /// Comparing takes at most 1 % of the time. If the slowest member needs two seconds to freeze
+    /// and hash its state, the next comparison comes after 200 seconds. Only `ok_to_stop` brings
+    /// the comparison after a start forward. A comparison holds one frozen state, never together
+    /// with that of a snapshot, and encodes nothing in memory.
     const DIGEST: Option<Digest<Self::Snapshot>> = None;
 
     /// Applies a committed command. It may be slow, and delays no heartbeat. A panic stops the
@@ -260,9 +380,13 @@ pub struct Context {
     /// change a rule, raise `VERSION` to some `N`, and keep the old rule while this is below `N`.
     /// Old commands then have their old effect whenever they are applied again.
     ///
-    /// The group commits a version once all members have announced it, and a restore keeps that of
-    /// the backup. A new cluster commits its version before its first command, unless a member is
-    /// absent; until then this is zero.
+    /// The group commits a version once all members have announced it, so this can rise within a
+    /// batch. It never falls, and a restore keeps that of the backup.
+    ///
+    /// Before its first command, a new or restored cluster commits the lowest version of its
+    /// members, up to `hold_version`. It does not wait for an absent member, which counts as
+    /// version 0. So let the oldest rule that you keep cover all lower versions. A recording does
+    /// not check that, because it has only the version of its own release.
     #[doc(alias("upgrade", "feature_gate", "common_version"))]
     pub version: u8,
 }

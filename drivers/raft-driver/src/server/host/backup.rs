@@ -438,6 +438,8 @@ impl Host {
     /// begun with the very same file. If one fails, the others are still created. Keep the files
     /// until the call has succeeded.
     ///
+    /// After a damaged file, destroy its group before you restore that group from another file.
+    ///
     /// Every host may make the same call, with the same files under the same path. If the backups
     /// are of another cluster, this one becomes its successor or a copy, as
     /// [`Builder::intent`](super::Builder::intent) says. A refusal is an [`Error::Invalid`], and
