@@ -106,6 +106,10 @@ put() { ask $1 $2=value-$2; }
 get() { ask $1 $2; }
 start_all
 await_cluster
+@page README.md
+@run quorate map-1 status
+test -s map.backup
+@page docs/runbook-service.md
 restart_and_replace_a_disk
 write 3
 stop
