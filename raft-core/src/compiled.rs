@@ -4,7 +4,7 @@
 //! Each part is guarded by a constant, not by `#[cfg]`, and the optimiser drops the unused code. So
 //! all code is compiled in every build, the public API is always the same, and two test runs cover
 //! the builds with all parts and with none. In return, every build has some error variants that
-//! only reduced builds produce. `docs/sizing.md` lists the savings.
+//! only reduced builds produce. `docs/flash-and-ram.md` lists the savings.
 //!
 //! If a part is left out, local calls that need it fail with an error that says so. Requests from
 //! peers that need it are ignored, as if the node were down. A configuration with witnesses cannot

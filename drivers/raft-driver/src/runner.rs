@@ -156,6 +156,10 @@ impl<'a> Settings<'a> {
 
     /// Changes Raft's settings. The runner derives its own timers from the election timeout, and
     /// overrides `frame_bytes_max` and `hold_compaction`.
+    ///
+    /// For a link without a preset, set `election_timeout` to at least ten round trips, including
+    /// the writes to flash. Set `heartbeat_interval` to at most half of that. Raise
+    /// `persist_timeout` if erases are slow.
     pub fn raft(mut self, change: impl FnOnce(ConfigBuilder) -> ConfigBuilder) -> Self {
         self.raft = change(self.raft);
         self

@@ -85,6 +85,10 @@ impl Preset {
     /// The same link on a battery: the group [quiesces](ConfigBuilder::quiet_after) after two
     /// idle election timeouts, and then sends nothing and sets no timer. It replaces a dead leader
     /// only at the next call. The receiver must still hear a frame at any time. Feature `quiet`.
+    ///
+    /// Give every board this setting, or the group never goes quiet. A board that starts without a
+    /// majority keeps asking for votes at the pace of heartbeats. A board that has missed a command
+    /// gets one short message in 120 election timeouts, until it is back or removed.
     #[cfg(feature = "quiet")]
     pub const fn on_battery(self) -> Self {
         Self {
