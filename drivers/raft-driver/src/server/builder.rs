@@ -61,6 +61,11 @@ impl<P: Server> Builder<P> {
     ///
     /// The cluster's `name` has 1 to 24 ASCII letters, digits and inner hyphens. A directory or a
     /// peer with another name is refused, so give production and staging different ones.
+    ///
+    /// On Unix, only the owner can read a new data directory or backup. Each start closes an
+    /// existing directory to the users outside its group. If the directory is shared or has another
+    /// owner, the start closes the files instead. The group has the same rights to a new file as to
+    /// the file `lock`, less the umask.
     pub fn new(name: &str, id: u64, directory: impl AsRef<Path>) -> Self {
         Builder {
             name: name.to_owned(),
@@ -100,6 +105,14 @@ impl<P: Server> Builder<P> {
     /// certificate, its private key, and the certificate of the cluster's own authority. The
     /// certificate of node 3 in the cluster `orders` has the DNS name `node-3.cluster-orders`, and
     /// with Paxos `node-3.paxos-orders`. Feature `tls`.
+    ///
+    /// A key is ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits. Intermediate
+    /// certificates follow the node's own in its file. A PEM file may have a byte order mark, CRLF
+    /// and indented lines. UTF-16, missing line breaks and encrypted keys are refused with that
+    /// reason.
+    ///
+    /// Changed files are used once they fit together. Until then the node keeps the old ones, and
+    /// raises an alarm after about three seconds. Open connections stay.
     #[cfg(feature = "tls")]
     pub fn tls(
         mut self,
@@ -173,6 +186,10 @@ impl<P: Server> Builder<P> {
 
     /// Starts one of the first members of a cluster. All of them get the same list of ids and
     /// addresses, and the same `state`. The cluster is created once all of them are running.
+    ///
+    /// A node with an empty directory first listens for a running cluster, for half a second on
+    /// loopback and for a second elsewhere. The new cluster acknowledges no command until all its
+    /// members vote.
     ///
     /// A member whose disk was lost is started in the same way, and rejoins. A list with only this
     /// node is for a cluster that keeps one member, so the node [refuses
@@ -285,6 +302,9 @@ impl<P: Server> Builder<P> {
     /// lost its disk. So stop the old members first. Calls wait meanwhile: over TCP until members
     /// have had the time to dial, and over another transport for four of the longest election
     /// timeouts, and at least 4 s.
+    ///
+    /// A node that has data in its directory restores nothing, and restarts from that data. It only
+    /// warns if the file is gone, or has been replaced by a backup of the present cluster.
     ///
     /// # Errors
     ///

@@ -94,6 +94,12 @@ impl Settings {
     /// How long a follower waits for its leader before it campaigns. The time is drawn at random
     /// from this range, 500 to 1,000 ms by default. Choose a `min` of at least ten round trips,
     /// including their disk writes.
+    ///
+    /// Disks or links that become slower than this timeout slow the cluster down, but do not stop
+    /// it. A node whose votes arrive too late doubles its timeout, up to 16 times the setting. It
+    /// returns to the setting when it hears a leader. A follower whose read times out, although it
+    /// hears the leader, doubles the timeout of its reads. A leader whose write takes 10 s steps
+    /// down.
     pub const fn election_timeout(mut self, min: Duration, max: Duration) -> Self {
         self.election_timeout_min = min;
         self.election_timeout_max = max;
@@ -142,6 +148,20 @@ impl Settings {
     /// least eight times the longest command, and at most 1 GiB. The default is that minimum or 32
     /// MiB, whichever is more. A frame takes at most half of it, or as much as a custom transport
     /// carries.
+    ///
+    /// A leader keeps at most a quarter of the window uncommitted, which limits the bytes for each
+    /// round trip. When a node drops old entries from its window, it writes the remaining ones to
+    /// the journal again. A Raft node puts that off until few would remain. With distant members
+    /// and a full pipeline that may never happen, and each command is then written about twice. A
+    /// Paxos node writes each command at least twice.
+    ///
+    /// **To lower the setting, call `snapshot` at the node just before its restart.** A node whose
+    /// journal does not fit its window refuses to start.
+    ///
+    /// A member whose window cannot hold an entry gets a snapshot instead, and its leader raises
+    /// `Alarm::WindowTooSmall` meanwhile. Nothing is committed if the majority needs that member,
+    /// and the leader has more uncommitted entries than the member's window holds. The leader then
+    /// raises `Alarm::CommitStalled`; give the member its former window.
     pub const fn window_bytes(mut self, bytes: usize) -> Self {
         self.window_bytes = Some(bytes);
         self
@@ -162,6 +182,14 @@ impl Settings {
     ///
     /// Set a limit only where that memory is lacking. **If serde writes a value into a larger
     /// snapshot that it cannot read, no member can start again.**
+    ///
+    /// The node drops the clone that it has saved before it loads the second state. A state with a
+    /// `Some` of nil also needs the memory for its encoded snapshot. A backup that overlaps a
+    /// snapshot or a comparison of states holds one more clone.
+    ///
+    /// glibc keeps freed memory for the thread that has allocated it, so a node makes all these
+    /// copies on one thread. Its peak is highest if it has applied commands, and then falls so far
+    /// behind that it receives a snapshot.
     pub const fn read_back_bytes_max(mut self, bytes: u64) -> Self {
         self.read_back_bytes_max = bytes;
         self
@@ -175,6 +203,10 @@ impl Settings {
     /// its snapshot, including the idempotency keys. Commands in flight still take effect. Without
     /// `size_bytes`, the state may also exceed the limit by half, or by 1 MiB, until a snapshot has
     /// measured it.
+    ///
+    /// Commands wait for that snapshot if the log has grown far beyond the limit. Above the limit,
+    /// reads, backups and repetitions of `execute_once` still work, and the node raises
+    /// `Alarm::StateTooLarge` until enough data is deleted.
     #[doc(alias("quota", "quota_backend_bytes"))]
     pub const fn state_bytes_max(mut self, bytes: u64) -> Self {
         self.state_bytes_max = Some(bytes);
@@ -216,6 +248,14 @@ impl Settings {
     /// This node's priority for leadership, 100 by default. A leader hands over to the voter with the
     /// highest priority above its own, once that voter has caught up and has been ready for ten of
     /// the longest election timeouts. Elections ignore it, so failover is as quick as without it.
+    ///
+    /// That voter must also hear all voters that the leader hears. The transfer loses no command. A
+    /// node of low priority that wins an election leads until a better one is ready. That usually
+    /// takes less than a heartbeat, and in a new cluster ten election timeouts.
+    ///
+    /// A voter that keeps failing waits longer. A failure is a restart, an outage or a loss of the
+    /// leadership. From the second in a row, each one doubles the wait, by default up to 320 s.
+    /// After a manual `transfer`, the leader ignores priorities for 10 s by default.
     ///
     /// A `Host` refuses it, because a group's placement says which host leads.
     #[doc(alias("preferred_leader", "election_priority"))]

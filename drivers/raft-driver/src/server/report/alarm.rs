@@ -32,6 +32,9 @@ pub enum Alarm {
     FirstStateDiffers(NodeId),
     /// Peers cannot connect, now or after a restart, because of this node's address or
     /// certificates.
+    ///
+    /// The alarm about a loopback address lasts until a peer connects, or until a restart. With an
+    /// expired certificate, open connections go on working, and new ones fail.
     Network(NetworkAlarm),
     /// The last snapshot could not be written, so the log grows. It ends with the next snapshot.
     SnapshotNotSaved,
@@ -41,6 +44,8 @@ pub enum Alarm {
     SnapshotUnreadable,
     /// The cluster has a leader whom a majority answers, and has committed nothing for several
     /// seconds although entries wait.
+    ///
+    /// With the default timeouts, this alarm and `BootstrapStalled` are raised after 8 s.
     CommitStalled,
     /// A majority of the initial members has run for several seconds, and the cluster has not
     /// formed.

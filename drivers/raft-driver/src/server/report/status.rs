@@ -46,10 +46,16 @@ pub struct Status {
     /// The node's event loop has not run for several seconds, for example because the log blocks.
     /// The node is then not ready, and claims neither a leader nor any health. The other fields
     /// are as the loop has left them.
+    ///
+    /// A separate thread still ends calls at their deadlines, including `shutdown`; `snapshot` has
+    /// no deadline. A stop is recorded before it is logged. A panic of the log's subscriber is
+    /// caught, unless the program aborts on panics.
     pub is_expired: bool,
     /// Whether the group can commit and how many failures it can take, as far as this node knows.
     /// It may be a few seconds old, so ask [`ok_to_stop`](crate::server::Handle::ok_to_stop) before
     /// a stop.
+    ///
+    /// Until a voter's first report arrives, a leader goes by that voter's replication progress.
     #[serde(serialize_with = "serialize::health")]
     pub health: Health,
     /// The conditions that need an operator, including those in which the node is still ready.
@@ -415,6 +421,14 @@ impl Status {
     }
 
     /// Whether the node runs and waits for nothing, for a readiness probe.
+    ///
+    /// To find out whether it reaches a leader that commits, a follower makes a linearizable read
+    /// each second. An idle read replica goes by its leader's reports instead.
+    ///
+    /// A node stops being ready once it has stalled, or has been behind, for half of
+    /// `call_timeout`. That time is kept between one and four of the longest election timeouts, so
+    /// it is 4 s by default. A leader that has stalled, or is too far behind to take commands,
+    /// transfers its leadership to a voter that has got further.
     #[must_use]
     pub const fn is_ready(&self) -> bool {
         self.waiting.is_none() && self.stop.is_none()
