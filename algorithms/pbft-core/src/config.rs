@@ -141,10 +141,10 @@ impl Config {
 /// command. So `B` = 1,024 holds 11 commands of 16 bytes, and `B` below 152 holds no batch. The
 /// primary never waits to fill a batch: batches form when requests wait for a free slot.
 ///
-/// Members of release 2 cannot read batches. In a running group, upgrade all members, then set
-/// `Accept` on all, and then `Propose`. To go back, set `Accept` on all and then `Off`, and wait
-/// until every member is two checkpoints beyond the highest stable one. A wrong order cannot break
-/// agreement, but a member does not vote for the proposals that it refuses.
+/// To turn batches on in a running group, set `Accept` on all members, and then `Propose`. To go
+/// back, set `Accept` on all and then `Off`, and wait until every member is two checkpoints beyond
+/// the highest stable one. A wrong order cannot break agreement, but a member does not vote for the
+/// proposals that it refuses.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -8,7 +8,7 @@
 //! 0  stamp 4                          Probe: the sender has empty storage and no group.
 //! 1  group 8  stamp 4  leader 8       The sender's group, and its leader as far as known.
 //! 2  group 8  incarnation 4  stamp 4  Requests admission or promotion of a durable incarnation.
-//! 3                                   Reserved. Up to release 8, this was 7 without the group.
+//! 3                                   Reserved. A node drops it.
 //! 4  start 4  count 4  index 8  term 4
 //!                                     Answers 7 with the command's entry. Index 0: refused.
 //!                                     Index 2^64-1: proposed, but the index is forgotten.

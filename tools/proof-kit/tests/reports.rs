@@ -240,7 +240,7 @@ fn a_violation_in_a_default_model_replays_whichever_seed_draws_the_cluster() {
     assert!(said.starts_with("silence"), "{said}");
 }
 
-/// The figure is that of release 2.
+/// The length and the hash are fixed, so that a seed replays alike in every release.
 #[test]
 fn seeds_keep_their_histories() {
     let options = storm::Options {

@@ -359,8 +359,7 @@ impl<S> Handle<S> {
     ///
     /// It commits an empty entry, and succeeds once a majority without that member has stored and
     /// applied it. So it can fail for as long as the cluster is overloaded. During a change of the
-    /// members, both the old and the new voters must have such a majority. A member that runs
-    /// release 3 is counted only if the call is made at the leader.
+    /// members, both the old and the new voters must have such a majority.
     ///
     /// After another member's start, it waits until that member's state has been compared with the
     /// others, because a member that differs is about to stop.

@@ -234,7 +234,7 @@ impl Host {
     ///
     /// It is [`Handle::ok_to_stop`] for the catalog and for every group with a member there, so it
     /// wakes those groups. Make the call at any healthy host, and allow it more time if there are
-    /// thousands of groups. A group whose hosts all run release 4 cannot answer.
+    /// thousands of groups.
     #[doc(alias("safe_to_stop", "preStop"))]
     pub fn ok_to_stop(&self, id: impl Into<NodeId>, small_groups: SmallGroups) -> Call<()> {
         if let Some(refusal) = self.channels.lifecycle.findings.stop_refusal() {

@@ -30,7 +30,7 @@ pub(super) struct Heartbeat {
     /// The sender's *start id*, which is random and changes at each restart.
     pub(super) start: u64,
     /// The receiver's start id, as the sender has last heard it. It is zero while the sender does
-    /// not hear the receiver; release 5 and earlier ones keep sending the last id.
+    /// not hear the receiver.
     echo: u64,
     /// The version of the sender's copy of the catalog.
     pub(super) version: u64,
