@@ -1,6 +1,6 @@
 //! The members of each group compare their states by themselves, and then sleep again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft_driver::server::host::Placement;
 use raft_driver::server::{SmallGroups, Stop};
@@ -12,6 +12,11 @@ fn compared_at(world: &World) -> Vec<Option<u64>> {
     let groups = world.host(1).groups().into_iter();
     let index = |status: raft_driver::server::Status| Some(status.verification?.index);
     groups.map(|group| index(group.status?)).collect()
+}
+
+/// Whether a packet between hosts has the status summary of a replica other than the catalog's.
+fn is_summary(packet: &[u8]) -> bool {
+    packet[0] == 32 && packet[9..13] != [0; 4] && packet[13] == 11
 }
 
 #[test]
@@ -46,6 +51,42 @@ fn the_groups_of_a_restarted_host_are_compared_at_different_times() {
     }
     assert!(counts.len() >= 4 && counts.contains(&6), "{counts:?}");
     world.fall_asleep();
+}
+
+/// The delayed summaries say that their senders are computing digests. A sleeping group would never
+/// replace them, so its leader would wait for those digests.
+#[test]
+fn summaries_from_before_a_restart_do_not_put_off_the_comparison() {
+    let mut world = World::new(3);
+    world.create(&["group"], &Placement::any(3));
+    for id in 1..=3 {
+        let replica = world.number(id, "group");
+        world.hang(id, &[replica]);
+    }
+    let step = SECOND / 1000;
+    world.set_links((2 * step, 2 * step), 0.0, None);
+    let _call = world.group(1, "group").verify();
+    let mut delayed = BTreeMap::new();
+    for _ in 0..100 {
+        world.run_for(step);
+        let summaries = world.frames().filter(|(.., packet)| is_summary(packet));
+        delayed.extend(summaries.map(|(from, to, it)| ((from, to), it.to_vec())));
+    }
+    assert!(!delayed.is_empty());
+
+    for id in 1..=3 {
+        world.hang(id, &[]);
+        world.kill(id);
+        world.restart(id);
+    }
+    world.settle();
+    world.fall_asleep();
+    assert_eq!(compared_at(&world), [None]);
+    for ((from, to), frame) in delayed {
+        world.inject(from, to, &frame);
+    }
+    world.finish_comparisons();
+    assert_ne!(compared_at(&world), [None]);
 }
 
 #[test]

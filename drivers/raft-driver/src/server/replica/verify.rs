@@ -329,6 +329,9 @@ impl Verifier {
         self.deferral.is_some()
             || self.schedule.start == Start::Comparing
             || self.latest.as_ref().is_some_and(awaits_digest)
+            // Such a summary puts off the next comparison. It may have been overtaken by a later
+            // one, and then only a repetition corrects it.
+            || self.awaits_member(env, |it| it.is_digesting)
             || self.awaits_shape(env, raft)
     }
 
