@@ -1,18 +1,24 @@
 //! A replicated map. Start it three times, with 1, 2 and 3. `colour=red` writes, `colour` reads.
-// The READMEs show this program in 25 lines, so its short items each stay on one line.
-#![cfg_attr(rustfmt, rustfmt::skip)]
 
 use paxos_driver::server::{Builder, Context, InMemory};
 
 #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-struct Map { data: std::collections::BTreeMap<String, String> }
+struct Map {
+    data: std::collections::BTreeMap<String, String>,
+}
+
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Set { key: String, value: String }
+struct Set {
+    key: String,
+    value: String,
+}
 
 impl InMemory for Map {
     type Command = Set;
     type Answer = Option<String>; // the key's previous value
-    fn apply(&mut self, it: Set, _: &Context) -> Self::Answer { self.data.insert(it.key, it.value) }
+    fn apply(&mut self, set: Set, _: &Context) -> Self::Answer {
+        self.data.insert(set.key, set.value)
+    }
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -20,10 +26,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let members = [1, 2, 3].map(|id| (id, format!("127.0.0.1:700{id}")));
     let node = Builder::new("map", id, format!("map-{id}")).bootstrap(&members, Map::default())?;
     for line in std::io::stdin().lines().map_while(Result::ok) {
-        match line.split_once('=').map(|(k, v)| Set { key: k.into(), value: v.into() }) {
-            Some(set) => println!("{:?}", node.execute(&set).wait()),
-            None => println!("{:?}", node.read(move |map| map.data.get(&line).cloned()).wait()),
-        }
+        let answer = match line.split_once('=').map(|(k, v)| (k.into(), v.into())) {
+            Some((key, value)) => node.execute(&Set { key, value }).wait(),
+            None => node.read(move |map| map.data.get(&line).cloned()).wait(),
+        };
+        println!("{answer:?}");
     }
     Ok(())
 }

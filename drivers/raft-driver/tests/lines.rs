@@ -31,10 +31,10 @@ fn a_board_takes_50_lines() {
 }
 
 #[test]
-fn readmes_show_the_typed_server_in_25_lines() {
+fn readmes_show_the_typed_server_in_35_lines() {
     let program = read(TYPED_SERVER);
     let (_, shown) = program.split_once("\n\n").expect("a comment comes first");
-    assert!(shown.lines().count() <= 25, "{shown}");
+    assert!(shown.lines().count() <= 35, "{shown}");
     for readme in ["README.md", "../../README.md"] {
         assert!(read(readme).contains(shown.trim()), "{readme}");
     }

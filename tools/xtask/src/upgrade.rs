@@ -11,7 +11,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::ignored::{self, Selection};
-use crate::tools::{self, Context, skip};
+use crate::tools::{self, Context, Scratch, skip};
 use crate::unit::{self, Tiers};
 
 /// The released commits, oldest first. What they stored stays readable.
@@ -145,8 +145,10 @@ const EXAMPLES: [(&str, &str, &str); 3] = [
     ("paxos_map", "paxos-driver", "examples/services"),
 ];
 
-/// The tests find today's builds of these examples in the variables `<NAME>_TODAY`.
-const EXAMPLES_TODAY: [&str; 2] = ["typed_map", "paxos_map"];
+/// The source of the releases' two maps, as an example that is built with today's libraries.
+const TUPLE_MAP: &str = "tuple_map";
+/// Those maps, with their protocols. The tests find today's in the variables `<NAME>_TODAY`.
+const MAPS: [(&str, &str); 2] = [("typed_map", "raft"), ("paxos_map", "paxos")];
 
 /// In which order three nodes are replaced.
 const QUICK: &str = "231";
@@ -176,8 +178,14 @@ pub(crate) fn full_stop(context: &Context) -> Result<()> {
 }
 
 fn run(context: &Context, programs: &[Program], orders: &str) -> Result<()> {
-    let mut today = unit::optimised(context, Tiers::Slow, &["build"])?;
-    context.run(today.args(EXAMPLES_TODAY.iter().flat_map(|name| ["--example", name])))?;
+    let words = ["build", "--example", TUPLE_MAP];
+    context.run(&mut unit::optimised(context, Tiers::Slow, &words)?)?;
+    let (scratch, mut maps) = (Scratch::new("maps")?, Vec::new());
+    for (name, protocol) in MAPS {
+        let program = context.target.join("debug/examples").join(TUPLE_MAP);
+        let script = format!("#!/bin/sh\nexec {program:?} \"$@\" {protocol}\n");
+        maps.push((variable(name, "TODAY"), scratch.script(name, &script)?));
+    }
     for (number, release) in (1..).zip(RELEASES) {
         let programs = programs.iter().filter(|it| it.releases.contains(&number));
         for test_program in [ALL_TESTS, unit::FILES] {
@@ -192,10 +200,7 @@ fn run(context: &Context, programs: &[Program], orders: &str) -> Result<()> {
             for Program { name, .. } in &programs {
                 cargo.env(variable(name, "RELEASED"), released.join(name));
             }
-            for name in EXAMPLES_TODAY {
-                let today = context.target.join("debug/examples").join(name);
-                cargo.env(variable(name, "TODAY"), today);
-            }
+            cargo.envs(maps.clone());
             let tests: Vec<_> = programs.iter().flat_map(|it| it.tests).copied().collect();
             run_ignored(context, cargo.env("UPGRADE_ORDERS", orders), &tests)?;
         }
