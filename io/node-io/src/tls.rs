@@ -218,6 +218,19 @@ pub fn authority(path: &Path) -> Result<RootCertStore> {
     roots(&Pem::read(path)?.certificates()?, path)
 }
 
+/// The settings of a client that trusts these authorities, and shows no certificate.
+///
+/// # Errors
+///
+/// The [`provider`] supports no version of TLS that is safe.
+pub fn client(authorities: RootCertStore) -> Result<Arc<ClientConfig>> {
+    let config = ClientConfig::builder_with_provider(Arc::new(provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(Error::other)?
+        .with_root_certificates(authorities);
+    Ok(Arc::new(config.with_no_client_auth()))
+}
+
 /// Reads a certificate chain and its private key, for a client of some other server.
 ///
 /// # Errors

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -22,7 +22,6 @@ use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
 
 use crate::{AdminRequest, lock};
 
@@ -172,11 +171,7 @@ impl Client {
             Some("http") => (None, 80),
             Some("https") => {
                 let roots = node_io::tls::authority(authority.context("https needs --tls-ca")?)?;
-                let config = ClientConfig::builder_with_provider(node_io::tls::provider().into())
-                    .with_safe_default_protocol_versions()?
-                    .with_root_certificates(roots)
-                    .with_no_client_auth();
-                (Some(Arc::new(config).into()), 443)
+                (Some(node_io::tls::client(roots)?.into()), 443)
             }
             _ => bail!(wrong()),
         };

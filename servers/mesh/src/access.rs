@@ -4,7 +4,6 @@
 //! replies are compared as text, in which `+` begins a success and `-` an error.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use anyhow::{Context, anyhow, ensure};
 use server_kit::client::{CONNECT_TIME_MAX, Connection};
@@ -14,7 +13,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 /// A connection, encrypted or not.
@@ -110,10 +108,8 @@ impl Member {
         let Some(authority) = &self.tls_ca else {
             return Ok(Box::new(stream));
         };
-        let config = ClientConfig::builder_with_provider(node_io::tls::provider().into())
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(node_io::tls::authority(authority)?);
-        let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
+        let config = node_io::tls::client(node_io::tls::authority(authority)?)?;
+        let connector = TlsConnector::from(config);
 
         // The certificate must name the host.
         let host = match parse::address(&self.member).map_err(anyhow::Error::msg)? {

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -15,7 +14,6 @@ use mesh::demo::cluster::WAIT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
 
 use super::{Cluster, Connection, PROGRAM, Process, comes_true, run, start, talk};
 
@@ -409,12 +407,8 @@ async fn with_certificates_only_nodes_of_the_authority_join_and_clients_speak_tl
 
 /// What `INFO` answers to a client that trusts this authority.
 async fn info(address: SocketAddr, authority: &Path) -> std::io::Result<String> {
-    let config = ClientConfig::builder_with_provider(node_io::tls::provider().into())
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(node_io::tls::authority(authority)?)
-        .with_no_client_auth();
-    let connector = TlsConnector::from(Arc::new(config));
+    let config = node_io::tls::client(node_io::tls::authority(authority)?)?;
+    let connector = TlsConnector::from(config);
     let stream = TcpStream::connect(address).await?;
     let mut stream = connector.connect(address.ip().into(), stream).await?;
     stream.write_all(b"AUTH secret\r\nINFO\r\nQUIT\r\n").await?;

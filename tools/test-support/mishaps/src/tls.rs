@@ -33,10 +33,8 @@ pub fn expect_like(address: SocketAddr, other: SocketAddr) {
 pub fn expect_at(address: SocketAddr, authority: &Authority) -> Result<()> {
     let mut roots = RootCertStore::empty();
     roots.add(authority.der().into())?;
-    let config = ClientConfig::builder_with_provider(node_io::tls::provider().into())
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots);
-    clients().insert(address, Arc::new(config.with_no_client_auth()));
+    let config = node_io::tls::client(roots)?;
+    clients().insert(address, config);
     Ok(())
 }
 
