@@ -29,9 +29,7 @@ impl StateMachine for Map {
     type Answer = Option<String>;
 
     fn apply(&mut self, command: &[u8]) -> Result<Option<String>> {
-        let ((key, value), []) = postcard::take_from_bytes(command)? else {
-            return Err("it has more than a key and a value".into());
-        };
+        let (key, value) = postcard::from_bytes_exact(command)?;
         Ok(self.0.insert(key, value))
     }
 

@@ -157,10 +157,7 @@ pub fn write(value: &impl Serialize) -> Vec<u8> {
 /// Decodes the bytes from [`write()`], [`Out::say`] or [`Out::store`]. Returns `None` for invalid
 /// or trailing bytes.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((value, [])) => Some(value),
-        _ => None,
-    }
+    postcard::from_bytes_exact(bytes).ok()
 }
 
 /// Describes a packet by the `Debug` form of its value. This implements [`Process::words`] for
