@@ -170,6 +170,12 @@ impl Sysroot {
             fs::remove_dir_all(&self.directory)?;
         }
         fill(self)?;
+        for target in TARGETS {
+            for library in LIBRARIES {
+                let files = library_files(&self.libraries(target), library);
+                ensure!(!files.is_empty(), "{target} has no lib{library}");
+            }
+        }
         Ok(fs::write(stamp_path, stamp)?)
     }
 
@@ -206,9 +212,13 @@ impl Sysroot {
         Ok(())
     }
 
+    fn libraries(&self, target: &str) -> PathBuf {
+        self.directory.join("lib/rustlib").join(target).join("lib")
+    }
+
     /// Copies the files of a library that are in the folder `from` into the sysroot.
     fn copy(&self, target: &str, library: &str, from: &Path) -> Result<()> {
-        let to = self.directory.join("lib/rustlib").join(target).join("lib");
+        let to = self.libraries(target);
         fs::create_dir_all(&to)?;
         for file in library_files(from, library) {
             fs::copy(from.join(&file), to.join(&file))?;

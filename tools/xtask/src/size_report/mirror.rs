@@ -48,6 +48,8 @@ impl Mirror {
         let (_, inherited) = manifest
             .split_once("[workspace.package]")
             .context("the workspace has no package")?;
+        let firmware_manifest: toml::Table =
+            context.read(&format!("{FIRMWARE}/Cargo.toml"))?.parse()?;
         let inherited = inherited
             .replace(
                 "[workspace.dependencies]",
@@ -56,7 +58,7 @@ impl Mirror {
             // The compiler for bare metal may be older than the workspace asks for.
             .replace(
                 concat!("\"", env!("CARGO_PKG_RUST_VERSION"), "\""),
-                "\"1.96\"",
+                &firmware_manifest["workspace"]["package"]["rust-version"].to_string(),
             )
             .replace(
                 "[workspace.lints.rust]",
