@@ -47,8 +47,8 @@ pub(crate) fn render(title: &str, operation: &str, rows: &[Row<'_>]) -> String {
 /// Each of our cores, and the other library with the same protocol. Their rows begin with these.
 const PAIRS: [(&str, &str); 2] = [("raft-core", "raft-rs"), ("paxos-core", "omnipaxos")];
 
-/// Our cores' costs as shares of the other library's least, which the front page quotes. It is
-/// `None` if the rows have no such pair.
+/// Our cores' costs as shares of the other library's least. It is `None` if the rows have no such
+/// pair.
 pub(crate) fn render_shares(rows: &[Row<'_>]) -> Option<String> {
     let of = |library| {
         let is_of = move |row: &&Row<'_>| row.contender.name.starts_with(library);
