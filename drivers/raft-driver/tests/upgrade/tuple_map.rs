@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
-use raft_driver::protocol::Server;
+use raft_driver::protocol::{Machine, Server};
 use raft_driver::server::{BuilderOf, Context, InMemory};
 
 #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
@@ -20,7 +20,7 @@ impl InMemory for Map {
 
 fn main() -> Result<(), Box<dyn Error>> {
     match &Vec::from_iter(std::env::args().skip(1))[..] {
-        [id, protocol] if protocol == "raft" => serve::<raft_driver::Machine>(id.parse()?),
+        [id, protocol] if protocol == "raft" => serve::<Machine>(id.parse()?),
         [id, protocol] if protocol == "paxos" => serve::<paxos_driver::Machine>(id.parse()?),
         _ => Err("pass the id, and raft or paxos".into()),
     }
