@@ -413,9 +413,8 @@ fn bare_metal(context: &Context) -> Result<()> {
 
 fn portability(context: &Context) -> Result<()> {
     lints::other_configurations(context)?;
-    other_systems::check(context)?;
     let sysroot = Sysroot::prepare(context)?;
-    let _reserved = Sysroot::reserve(context)?;
+    let reserved = Sysroot::reserve(context)?;
     let mut libraries = no_std_libraries(context)?;
     compile_without_alloc(context, &sysroot, &sysroot::KINDS, &libraries)?;
     let of_firmware = ASYNC_CRATES.map(|name| workspace::find(context, name));
@@ -427,7 +426,10 @@ fn portability(context: &Context) -> Result<()> {
     // raft-c would turn on features of the crates below it.
     let c_api = workspace::find(context, "raft-c")?;
     libraries.retain(|library| library.name != c_api.name);
-    context.run(poorest.args(workspace::selection(&libraries)))
+    context.run(poorest.args(workspace::selection(&libraries)))?;
+    drop(reserved);
+    // It comes last, because it is skipped where rustup cannot add targets.
+    other_systems::check(context)
 }
 
 fn no_std_libraries(context: &Context) -> Result<Vec<Package>> {
