@@ -134,8 +134,10 @@ impl<'a> Known<'a> {
         let is_built = self.built.iter().any(|it| it.name == package.name);
         let is_in_name = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-';
         let (text, dashes) = if is_built && package.depends_on("clap") {
-            let is_subcommand =
-                |word: &&&str| !word.starts_with('-') && word.chars().all(is_in_name);
+            // The directory before a subcommand of `quorate` may end in a variable, as `n$n` does.
+            let is_subcommand = |word: &&&str| {
+                !word.starts_with(['-', '$']) && word.chars().all(|it| is_in_name(it) || it == '$')
+            };
             let mut help = Command::new(self.context.target.join("debug").join(name));
             help.args(words.iter().take_while(is_subcommand))
                 .arg("--help");
