@@ -2,8 +2,6 @@
 //!
 //! A signal from the host almost never hits the microseconds of a write, so the driver stops itself.
 
-use core::cell::Cell;
-
 use board::flash::Flash;
 use embassy_futures::yield_now;
 use embassy_sync::blocking_mutex::CriticalSectionMutex;
@@ -22,10 +20,10 @@ pub(crate) enum Cut {
     InErase,
 }
 
-static CUT: CriticalSectionMutex<Cell<Option<Cut>>> = CriticalSectionMutex::new(Cell::new(None));
+static CUT: CriticalSectionMutex<Option<Cut>> = CriticalSectionMutex::new(None);
 
 pub(crate) fn plan(cut: Cut) {
-    CUT.lock(|planned| planned.set(Some(cut)));
+    CUT.lock(|planned| *planned = Some(cut));
 }
 
 pub(crate) fn open() -> impl Storage {
@@ -63,7 +61,7 @@ impl NorFlash for Driver {
 
     async fn erase(&mut self, from: u32, to: u32) -> Result<(), NorFlashErrorKind> {
         Timer::after_millis(20).await;
-        if let Some(Cut::InErase) = CUT.lock(Cell::get) {
+        if let Some(Cut::InErase) = CUT.lock(|planned| *planned) {
             self.0.erase_partly(from, to)?;
             lose_power();
         }
@@ -74,7 +72,7 @@ impl NorFlash for Driver {
         yield_now().await;
         let places = (offset..).step_by(Self::WRITE_SIZE);
         for (place, word) in places.zip(bytes.chunks(Self::WRITE_SIZE)) {
-            match CUT.lock(Cell::get) {
+            match CUT.lock(|planned| *planned) {
                 Some(Cut::AfterWords(0)) => {
                     // Only every second bit is programmed.
                     let half: [u8; Self::WRITE_SIZE] = core::array::from_fn(|at| word[at] | 0xaa);
