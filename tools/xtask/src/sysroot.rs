@@ -136,6 +136,8 @@ impl Sysroot {
         let flags = self.config();
         let mut command = context.cargo(arguments);
         command.args(["--config", &flags]).env("RUSTC", &self.rustc);
+        // Doctests can use only the crates that the same version has compiled.
+        command.env("RUSTDOC", self.rustc.with_file_name("rustdoc"));
         for replacement in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"] {
             command.env_remove(replacement);
         }
