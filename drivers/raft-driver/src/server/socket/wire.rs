@@ -156,3 +156,32 @@ pub(super) fn read<T: DeserializeOwned>(from: &mut dyn Read, bytes_max: u32) -> 
     from.read_exact(&mut bytes)?;
     rmp_serde::from_slice(&bytes).map_err(invalid_data)
 }
+
+#[test]
+fn the_messages_of_protocol_1_keep_their_bytes() {
+    fn assert_bytes<T: Serialize + DeserializeOwned>(message: &T, golden: &[u8]) {
+        let read_back: T = read(&mut &*golden, 100).unwrap();
+        for message in [message, &read_back] {
+            let mut written = Vec::new();
+            write(&mut written, message).unwrap();
+            assert_eq!(written, golden);
+        }
+    }
+
+    let (protocol, release) = (PROTOCOL, 9);
+    let greeting = b"\x14\0\0\0\x82\xa8protocol\x01\xa7release\x09";
+    assert_bytes(&Greeting { protocol, release }, greeting);
+    let request = Request {
+        operation: Operation::Remove(3),
+        group: Some("a".into()),
+        timeout: None,
+    };
+    let golden = b"\x25\0\0\0\x83\xa9operation\x81\xa6Remove\x03\xa5group\xa1a\xa7timeout\xc0";
+    assert_bytes(&request, golden);
+    assert_bytes(&Reply::Value, b"\x06\0\0\0\xa5Value");
+    let refusal = Reply::End(Err(Failure::Refused("no".into())));
+    assert_bytes(
+        &refusal,
+        b"\x16\0\0\0\x81\xa3End\x81\xa3Err\x81\xa7Refused\xa2no",
+    );
+}
