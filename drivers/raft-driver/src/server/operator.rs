@@ -137,7 +137,7 @@ fn verdict(verification: &Verification, client: &mut Client<'_>) -> Result<(), F
     } else if !unchecked.is_empty() {
         refuse(format!(
             "the members {unchecked:?} were not compared: they are down or behind, or run another \
-             version"
+             version of the state machine or another release"
         ))
     } else {
         Ok(())
