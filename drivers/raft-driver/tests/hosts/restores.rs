@@ -97,7 +97,7 @@ fn an_allowed_restore_goes_on_without_some_groups_and_names_them_until_they_are_
 }
 
 #[test]
-fn the_stored_manifest_is_read_and_a_backup_is_restored_without_one_but_not_with_a_damaged_one() {
+fn the_stored_manifest_is_read_and_a_damaged_one_is_refused() {
     let backup = tempdir().unwrap();
     let restore = || {
         let mut world = fresh();
@@ -106,7 +106,6 @@ fn the_stored_manifest_is_read_and_a_backup_is_restored_without_one_but_not_with
         world.host(1).status().missing_groups
     };
     copy_files(&fixtures().join("host/salvage"), &backup);
-    dry_run(&backup, |it| it).unwrap();
     assert_eq!(restore(), None);
 
     copy_files(&fixtures().join("host/manifest"), &backup);
@@ -126,6 +125,23 @@ fn the_stored_manifest_is_read_and_a_backup_is_restored_without_one_but_not_with
         let call = world.host(1).restore(&backup, &Placement::any(1));
         assert_says(world.block_on(call).unwrap_err(), "is damaged");
     }
+}
+
+#[test]
+fn a_backup_without_a_manifest_is_restored_only_if_gaps_are_allowed() {
+    const NO_LIST: &str = "has no file host-ID.groups";
+    let backup = tempdir().unwrap();
+    back_up(&mut spread(), 1, &backup);
+    fs::remove_file(backup.path().join("host-1.groups")).unwrap();
+
+    assert_says(dry_run(&backup, |it| it).unwrap_err(), NO_LIST);
+    let mut world = World::with(1, 7, |builder| builder);
+    let call = world.host(1).restore(&backup, &Placement::any(1));
+    assert_says(world.block_on(call).unwrap_err(), NO_LIST);
+    assert_eq!(world.host(1).status().groups, 0);
+
+    dry_run(&backup, Builder::allow_missing_groups).unwrap();
+    assert_eq!(missing_after_restore(&backup), None);
 }
 
 #[test]
@@ -199,7 +215,8 @@ fn the_manifest_of_another_cluster_is_ignored() {
     copy_files(other.path(), &backup);
 
     let log = OwnLog::default();
-    log.within(|| dry_run(&backup, |it| it)).unwrap();
+    let allowed = log.within(|| dry_run(&backup, Builder::allow_missing_groups));
+    allowed.unwrap();
     assert_says(log.text(), "is of another cluster than the files");
     assert_eq!(missing_after_restore(&backup), None);
 }

@@ -443,9 +443,9 @@ impl Host {
     /// Every host may make the same call, with the same files under the same path. If the backups
     /// are of another cluster, this one becomes its successor or a copy, as
     /// [`Builder::intent`](super::Builder::intent) says. A refusal is an [`Error::Invalid`], and
-    /// creates no group. A backup that lacks groups of that cluster is refused too, unless that is
-    /// [allowed](super::Builder::allow_missing_groups). The log and
-    /// [`Status::missing_groups`](super::Status::missing_groups) then name them.
+    /// creates no group. A backup that lacks groups of that cluster, or their list, is refused too,
+    /// unless that is [allowed](super::Builder::allow_missing_groups). The log and
+    /// [`Status::missing_groups`](super::Status::missing_groups) then name those groups.
     pub fn restore(&self, directory: impl AsRef<Path>, placement: &Placement) -> Call<Vec<String>> {
         match self.survey_for_restore(directory.as_ref()) {
             Ok(survey) => self.restore_from(survey.predecessor, survey.found, placement.clone()),

@@ -40,9 +40,9 @@ impl Audit {
             !is_foreign
         });
         if manifests.is_empty() {
-            audit.warnings.push(format!(
-                "{directory:?} has no file host-ID.groups of its cluster, so check yourself that \
-                 each group has its backup there"
+            audit.faults.push(format!(
+                "{directory:?} has no file host-ID.groups of its cluster, so it may lack groups; \
+                 add that file of each host (release 6 and earlier ones write none)"
             ));
             return Ok(audit);
         }
