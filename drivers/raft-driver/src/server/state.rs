@@ -7,7 +7,7 @@
 pub(crate) mod commands;
 pub(crate) mod lossy;
 
-use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
+use std::io::{self, BufRead, Cursor, Read, Write};
 use std::time::{Duration, SystemTime};
 use std::{any, fmt};
 
@@ -15,7 +15,7 @@ use raft_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::format::codec::{self, Ignored};
+use super::format::codec::{self, Ignored, Source};
 use super::format::digest::{Hashes, structure};
 use super::prelude::*;
 use super::{Commands, Stop};
@@ -138,9 +138,10 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 ///
 /// These checks have three gaps:
 ///
-/// - **Under `tag`, `untagged` or `flatten`, an unknown field is found only in a command.** In a
-///   snapshot it is skipped, so an optional field that you rename loses its values. Check such
-///   types with `testing::replay`.
+/// - **Under `tag`, `untagged` or `flatten`, only a snapshot of up to 8 MiB is searched for unknown
+///   fields**, because the search takes about twenty times that memory. [`SnapshotReader::value`]
+///   does not search either. An optional field that you rename then loses its values, so check
+///   such types with `testing::replay`.
 /// - serde hides the variants of an enum that has `tag` without `content`. It also hides those of
 ///   an enum inside such a type, an `untagged` one or a flattened one. There an unknown variant is
 ///   found only in a field of a command of a later version. So **keep `other` out of such enums**.
@@ -155,9 +156,7 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// around a struct is safe, because that struct can gain fields.
 ///
 /// An `untagged` enum can add a command beside such a type. serde takes the first variant that
-/// fits, so put the old command first, and add `deny_unknown_fields`. That wrapper is not safe if
-/// the command has a `Vec<u8>`. In that case keep the type, and reserve a value of one of its
-/// fields for the new command.
+/// fits, so put the old command first, and add `deny_unknown_fields`.
 ///
 /// # Bytes
 ///
@@ -166,20 +165,15 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// `content`. serde visits each byte in both cases. A field with `serde_bytes`, or of the type
 /// `bytes::Bytes`, is always stored as a byte string, and is copied as a whole.
 ///
-/// Every program that reads such a command must accept the byte string. That concerns the next
-/// release, which replays the log, and the previous one during a rollout.
+/// The next release of your program replays such commands, and the previous one reads them during a
+/// rollout. So take care when you change the type of a `Vec<u8>`:
 ///
 /// | Change of the field's type | What happens to an old command | What to do |
 /// |---|---|---|
 /// | to `serde_bytes`, `Bytes`, or another collection of integers | It is read as before. | Nothing. |
-/// | `tag` without `content`, or `flatten`, around the bytes | The member stops. | Mark the field with `serde_bytes`. |
-/// | `untagged` around the bytes, also on one variant of their enum | **It is read as any other variant that fits.** Otherwise the member stops. | Add a new command instead. |
-/// | to `String`, `serde_json::Value`, or items such as `Option<u8>` or a newtype | The member stops, except at a `String` of valid UTF-8. | Add a new command instead. |
+/// | to `serde_json::Value`, or with `tag`, `untagged` or `flatten` around it | It is read as a list of numbers. | Nothing. |
+/// | to `String`, or to items such as `Option<u8>` or a newtype | The member stops, except at a `String` of valid UTF-8. | Add a new command instead. |
 /// | to an array | The member stops at bytes of another length. | Add a new command instead. |
-///
-/// A previous release that collects unknown fields in a flattened map of `serde_json::Value` cannot
-/// read a byte string either. So leave a new `Vec<u8>` in such a struct empty until the rollout has
-/// ended.
 ///
 /// `testing::replay` finds these faults only in a recorded command whose bytes are not empty. So
 /// record one with text, and one with long binary data.
@@ -463,8 +457,10 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
         Ok(())
     }
 
-    fn read(mut snapshot: SnapshotReader) -> io::Result<T> {
-        snapshot.value().inspect(lossy::note_read)
+    fn read(snapshot: SnapshotReader) -> io::Result<T> {
+        codec::read_state(snapshot.bytes)
+            .map_err(|error| with_advice(error, any::type_name::<T>(), snapshot.is_own))
+            .inspect(lossy::note_read)
     }
 }
 
@@ -540,16 +536,15 @@ pub struct SnapshotReader {
     pub(super) version: u8,
     /// Whether this process has just written the snapshot, so that no type can have changed.
     pub(crate) is_own: bool,
-    bytes: BufReader<Box<dyn Read + Send>>,
+    bytes: Source,
 }
 
 impl SnapshotReader {
     pub(super) fn new(bytes: impl Read + Send + 'static) -> Self {
-        let bytes = BufReader::with_capacity(256 << 10, Box::new(bytes) as Box<dyn Read + Send>);
         SnapshotReader {
             version: 0,
             is_own: false,
-            bytes,
+            bytes: codec::source(bytes),
         }
     }
 
@@ -573,21 +568,24 @@ impl SnapshotReader {
     /// The file is damaged, or the bytes are not of this type. A field that `T` does not have is
     /// an error too, unless its value is nil, false, zero or empty.
     pub fn value<T: DeserializeOwned>(&mut self) -> io::Result<T> {
-        codec::read(&mut self.bytes).map_err(|error| {
-            if error.kind() != io::ErrorKind::Unsupported || Ignored::cause_of(&error).is_some() {
-                return error;
-            }
-            let advice = if self.is_own {
-                "serde cannot read some values that it writes, such as an `IpAddr` or a `u128` \
-                 under `tag`, `untagged` or `flatten`, so remove that value or change its type"
-            } else {
-                "if that type has changed, give its new fields `#[serde(default)]`, or raise \
-                 `VERSION` and read the old one in `upgrade`"
-            };
-            let why = format!("it is no {}: {error}; {advice}", any::type_name::<T>());
-            io::Error::new(error.kind(), why)
-        })
+        codec::read(&mut self.bytes)
+            .map_err(|error| with_advice(error, any::type_name::<T>(), self.is_own))
     }
+}
+
+/// Adds what to do to an error for a snapshot that does not fit the type `name`.
+fn with_advice(error: io::Error, name: &str, is_own: bool) -> io::Error {
+    if error.kind() != io::ErrorKind::Unsupported || Ignored::cause_of(&error).is_some() {
+        return error;
+    }
+    let advice = if is_own {
+        "serde cannot read some values that it writes, such as an `IpAddr` or a `u128` under \
+         `tag`, `untagged` or `flatten`, so remove that value or change its type"
+    } else {
+        "if that type has changed, give its new fields `#[serde(default)]`, or raise `VERSION` and \
+         read the old one in `upgrade`"
+    };
+    io::Error::new(error.kind(), format!("it is no {name}: {error}; {advice}"))
 }
 
 impl Read for SnapshotReader {

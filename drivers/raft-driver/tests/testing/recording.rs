@@ -154,7 +154,7 @@ fn a_lost_field_of_a_tagged_type_is_named_and_an_alias_is_not() {
 }
 
 #[test]
-fn flattening_a_struct_with_bytes_is_found_unless_they_are_marked() {
+fn flattening_a_struct_with_bytes_changes_nothing() {
     #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
     struct Upload<B> {
         bytes: B,
@@ -167,8 +167,7 @@ fn flattening_a_struct_with_bytes_is_found_unless_they_are_marked() {
     }
 
     let directory = recorded::<List<Upload<Vec<u8>>>>(&[Upload { bytes: vec![1, 2] }]);
-    let text = "cannot read the recorded command";
-    assert_finds::<List<Flattened<Vec<u8>>>>(&directory, DifferenceKind::Unreadable, 1, text);
+    replay(&directory, List::<Flattened<Vec<u8>>>::default).unwrap();
     // A `CString` reads a byte string and a sequence, as the types of `serde_bytes` do.
     replay(&directory, List::<Flattened<std::ffi::CString>>::default).unwrap();
 }

@@ -24,7 +24,8 @@ mod redact;
 mod skipped;
 mod variant;
 
-use std::io::{self, BufWriter, ErrorKind, Read, Write};
+use std::io::{self, BufReader, BufWriter, Cursor, ErrorKind, Read, Write};
+use std::sync::Arc;
 use std::{any, error, fmt};
 
 use rmp_serde::config::BytesMode;
@@ -45,6 +46,9 @@ const SNAPSHOT_DEPTH_MAX: usize = 1024;
 /// The deepest nesting that a new command may have. It also counts the enums around those
 /// containers, which rmp-serde's limit does not. A stored value may be deeper.
 const NEW_COMMAND_DEPTH_MAX: usize = 2 * COMMAND_DEPTH_MAX;
+/// The longest snapshot that is searched for [`hidden`] fields. The search needs the bytes in
+/// memory, and about twenty times as much once the types have changed.
+const SEARCHED_BYTES_MAX: usize = 8 << 20;
 /// The name under which serde writes a `SocketAddr`.
 const SOCKET_ADDRESS: &str = "SocketAddr";
 
@@ -185,9 +189,44 @@ pub(crate) fn decode_command<T: Serialize + DeserializeOwned>(
     writer: Writer,
 ) -> io::Result<T> {
     let findings = Findings::default();
-    let command = decode_whole(bytes, &findings)?;
+    let decoded = decode_whole(bytes, &findings);
+    if findings.has_untyped_text.get() || findings.untyped_bytes.get() > 0 {
+        return check_untyped(decoded, bytes, writer, &findings);
+    }
+    decoded
+}
+
+/// Checks a command of which a part has taken whatever it found.
+///
+/// A byte string in that part may have been a `Vec<u8>` in the program that wrote it. In serde's
+/// buffer, a `Vec<u8>` refuses it, and a `String` of another variant accepts it. So unless the type
+/// would write as many byte strings there itself, the command is decoded again, with lists. The
+/// first result stands if that fails.
+#[inline(never)]
+fn check_untyped<T: Serialize + DeserializeOwned>(
+    decoded: io::Result<T>,
+    bytes: &[u8],
+    writer: Writer,
+    findings: &Findings,
+) -> io::Result<T> {
+    let stored = findings.untyped_bytes.get();
+    let keeps_byte_strings = |command: &T| {
+        let (mut again, kept) = (Vec::with_capacity(bytes.len()), Findings::default());
+        write_command(command, BytesMode::Normal, &mut again).is_ok()
+            && (again == bytes
+                || decode_into::<T>(&again, &kept).is_ok() && kept.untyped_bytes.get() >= stored)
+    };
+    let with_lists = Findings::with_lists();
+    let (command, findings) = if stored > 0
+        && !decoded.as_ref().is_ok_and(keeps_byte_strings)
+        && let Ok(command) = decode_whole(bytes, &with_lists)
+    {
+        (command, &with_lists)
+    } else {
+        (decoded?, findings)
+    };
     if findings.has_untyped_text.get() {
-        check_hidden(&command, bytes, writer)?;
+        check_hidden(&command, bytes, writer, findings)?;
     }
     Ok(command)
 }
@@ -198,6 +237,7 @@ fn check_hidden<T: Serialize + DeserializeOwned>(
     command: &T,
     bytes: &[u8],
     writer: Writer,
+    findings: &Findings,
 ) -> io::Result<()> {
     let encoded = |command: &T, mode| {
         let mut again = Vec::with_capacity(bytes.len());
@@ -213,7 +253,11 @@ fn check_hidden<T: Serialize + DeserializeOwned>(
         return Ok(());
     };
 
-    let recode = |edited: &[u8]| encoded(&decode(edited).ok()?, BytesMode::Normal);
+    let recode = |edited: Vec<u8>| {
+        let mut anew = Findings::default();
+        anew.lists_bytes = findings.lists_bytes;
+        encoded(&decode_whole(&edited, &anew).ok()?, BytesMode::Normal)
+    };
     let field = hidden::ignored(any::type_name::<T>(), (bytes, &again), writer, &recode);
     field.map_or(Ok(()), |field| Err(ignores(field)))
 }
@@ -291,10 +335,10 @@ pub(crate) fn encode_command<T: Serialize + DeserializeOwned>(
             Ok(()) => Err(invalid("it is too long")),
             Err(error) => Err(invalid(error)),
         };
-        if mode == BytesMode::Normal || (decoded.is_ok() && !findings.has_untyped_bytes.get()) {
+        if mode == BytesMode::Normal || (decoded.is_ok() && findings.untyped_bytes.get() == 0) {
             // Every member would stop at a command that fails this check.
             if let (Ok(decoded), true) = (&decoded, findings.has_untyped_text.get()) {
-                check_hidden(decoded, bytes, Writer::NotLater)?;
+                check_hidden(decoded, bytes, Writer::NotLater, &findings)?;
             }
             return decoded;
         }
@@ -316,18 +360,56 @@ pub(crate) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<(
     out.flush()
 }
 
+/// A stream to decode from. There is one type of it, so that a state's code is compiled once.
+pub(crate) type Source = BufReader<Box<dyn Read + Send>>;
+
+pub(crate) fn source(bytes: impl Read + Send + 'static) -> Source {
+    BufReader::with_capacity(256 << 10, Box::new(bytes))
+}
+
 /// Decodes a value from a stream. An I/O error is passed on as it is. Data that does not fit the
 /// type, or of which the type [ignores](Ignored) a part, is `Unsupported`.
 pub(crate) fn read<T: DeserializeOwned>(from: impl Read) -> io::Result<T> {
+    read_into(from, &mut Findings::default())
+}
+
+/// Like [`read`], for all that is left of a stream. Up to [`SEARCHED_BYTES_MAX`], it also finds the
+/// fields that tagged, untagged and flattened types ignore.
+pub(crate) fn read_state<T: Serialize + DeserializeOwned>(mut from: Source) -> io::Result<T> {
+    let mut stored = Vec::new();
+    let mut head = from.by_ref().take(SEARCHED_BYTES_MAX as u64 + 1);
+    if head.read_to_end(&mut stored)? > SEARCHED_BYTES_MAX {
+        return read(&mut source(Cursor::new(stored).chain(from)));
+    }
+
+    let stored = Arc::<[u8]>::from(stored);
+    let mut findings = Findings::default();
+    let state = read_into(&mut source(Cursor::new(Arc::clone(&stored))), &mut findings)?;
+    let encoded = |state: &T| {
+        let mut again = Vec::with_capacity(stored.len());
+        write(state, &mut again).ok().map(|()| again)
+    };
+    if findings.has_untyped_text.get()
+        && let Some(again) = encoded(&state).filter(|again| !hidden::is_alike(&stored, again))
+    {
+        let recode = |edited: Vec<u8>| encoded(&read(&mut source(Cursor::new(edited))).ok()?);
+        let name = any::type_name::<T>();
+        if let Some(field) = hidden::ignored(name, (&stored, &again), Writer::NotLater, &recode) {
+            return Err(ignores(field));
+        }
+    }
+    Ok(state)
+}
+
+fn read_into<T: DeserializeOwned>(from: impl Read, findings: &mut Findings) -> io::Result<T> {
     use rmp_serde::decode::Error;
     let mut from = rmp_serde::Deserializer::new(from);
     from.set_max_depth(SNAPSHOT_DEPTH_MAX);
-    let findings = Findings::default();
-    let value = decoder::deserialize(&mut from, &findings).map_err(|error| match error {
+    let value = decoder::deserialize(&mut from, findings).map_err(|error| match error {
         Error::InvalidMarkerRead(error) | Error::InvalidDataRead(error) => error,
-        error => misfit(&error, &findings),
+        error => misfit(&error, findings),
     })?;
-    let ignored = findings.ignored.into_inner();
+    let ignored = findings.ignored.take();
     ignored.map_or(Ok(value), |field| Err(ignores(*field)))
 }
 

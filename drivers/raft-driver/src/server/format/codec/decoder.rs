@@ -1,9 +1,10 @@
 //! Finds the fields that a type ignores while it is decoded.
 //!
-//! [`Watched`] wraps each object that passes between the format and the type, and changes no value.
-//! A struct tells the format which fields it has, and skips any other with
-//! `deserialize_ignored_any`. Such a field is reported unless its value is empty. Tagged, untagged
-//! and flattened types decode from a buffer of serde's own, so their fields cannot be seen here.
+//! [`Watched`] wraps each object that passes between the format and the type. A struct tells the
+//! format which fields it has, and skips any other with `deserialize_ignored_any`. Such a field is
+//! reported unless its value is empty. Tagged, untagged and flattened types decode from a buffer of
+//! serde's own, so their fields cannot be seen here. No value is changed, except by
+//! [`Findings::with_lists`].
 //!
 //! Every command passes through here twice, so the wrappers are small and always inlined.
 //!
@@ -13,6 +14,7 @@
 use std::cell::{Cell, OnceCell};
 use std::fmt;
 
+use serde::de::value::SeqDeserializer;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess,
     VariantAccess, Visitor,
@@ -41,8 +43,10 @@ pub(super) struct Findings {
     pub(super) last_field: Cell<Option<(&'static str, &'static str)>>,
     /// Whether a part that is nested more deeply than [`NEW_COMMAND_DEPTH_MAX`] is an error.
     limits_depth: bool,
-    /// Whether a byte string has reached a type that had not asked for bytes or text.
-    pub(super) has_untyped_bytes: Cell<bool>,
+    /// Whether a type that takes whatever it finds gets each byte string as a list of numbers.
+    pub(super) lists_bytes: bool,
+    /// How many byte strings have reached a type that had not asked for bytes or text.
+    pub(super) untyped_bytes: Cell<usize>,
     /// Whether a text has reached a type that had not asked for one, other than as a struct's key.
     /// That is how the keys of tagged, untagged and flattened types pass.
     pub(super) has_untyped_text: Cell<bool>,
@@ -56,6 +60,14 @@ impl Findings {
     pub(super) fn of_new_command() -> Self {
         Findings {
             limits_depth: true,
+            ..Findings::default()
+        }
+    }
+
+    /// For a command whose byte strings were written by a type that reads them as lists.
+    pub(super) fn with_lists() -> Self {
+        Findings {
+            lists_bytes: true,
             ..Findings::default()
         }
     }
@@ -150,8 +162,8 @@ impl<'a> Scope<'a> {
 }
 
 /// A deserializer, a visitor, a seed, or the access to a sequence, a map or an enum. `IS_TUPLE`
-/// marks the visitor of a tuple or an array.
-struct Watched<'a, T, const IS_TUPLE: bool = false> {
+/// marks the visitor of a tuple or an array, and `IS_ANY` a visitor that takes any value.
+struct Watched<'a, T, const IS_TUPLE: bool = false, const IS_ANY: bool = false> {
     inner: T,
     scope: Scope<'a>,
 }
@@ -200,9 +212,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     }
 
     #[inline(always)]
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.scope.findings.is_ambiguous.set(true);
-        self.inner.deserialize_any(self.scope.wrap(visitor))
+    fn deserialize_any<V: Visitor<'de>>(self, inner: V) -> Result<V::Value, D::Error> {
+        let scope = self.scope;
+        scope.findings.is_ambiguous.set(true);
+        let visitor = Watched::<_, false, true> { inner, scope };
+        self.inner.deserialize_any(visitor)
     }
 
     /// A struct with a flattened field asks for a map too.
@@ -286,7 +300,9 @@ macro_rules! visit_leaves {
     )*};
 }
 
-impl<'de, V: Visitor<'de>, const IS_TUPLE: bool> Visitor<'de> for Watched<'_, V, IS_TUPLE> {
+impl<'de, V: Visitor<'de>, const IS_TUPLE: bool, const IS_ANY: bool> Visitor<'de>
+    for Watched<'_, V, IS_TUPLE, IS_ANY>
+{
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -302,13 +318,17 @@ impl<'de, V: Visitor<'de>, const IS_TUPLE: bool> Visitor<'de> for Watched<'_, V,
 
     #[inline(always)]
     fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<V::Value, E> {
-        self.scope.findings.has_untyped_bytes.set(true);
+        self.scope.findings.untyped_bytes.update(|count| count + 1);
         self.inner.visit_bytes(bytes)
     }
 
     #[inline(always)]
     fn visit_borrowed_bytes<E: Error>(self, bytes: &'de [u8]) -> Result<V::Value, E> {
-        self.scope.findings.has_untyped_bytes.set(true);
+        if IS_ANY && self.scope.findings.lists_bytes {
+            let numbers = SeqDeserializer::new(bytes.iter().copied());
+            return numbers.deserialize_any(self.inner);
+        }
+        self.scope.findings.untyped_bytes.update(|count| count + 1);
         self.inner.visit_borrowed_bytes(bytes)
     }
 

@@ -20,9 +20,11 @@ use crate::server::prelude::*;
 
 /// No more suspects than this are tried in one value, because each try decodes all of it.
 const SUSPECTS_MAX: usize = 64;
+/// The same limit for one name, so that an alias in a long list does not use up all tries.
+const NAMESAKES_MAX: usize = 8;
 
 /// Decodes a value, and encodes it again. It returns `None` if either fails.
-pub(super) type Recode<'a> = &'a dyn Fn(&[u8]) -> Option<Vec<u8>>;
+pub(super) type Recode<'a> = &'a dyn Fn(Vec<u8>) -> Option<Vec<u8>>;
 
 /// Which program has written a value, by its version.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -189,15 +191,17 @@ pub(super) fn ignored(
     let kept_keys = census(again, &kept, |entry| entry.key.clone());
     let kept_entries = census(again, &kept, Entry::whole);
 
-    let is_same = |edited: Vec<u8>| recode(&edited).is_some_and(|it| is_alike(&it, again));
+    let is_same = |edited: Vec<u8>| recode(edited).is_some_and(|it| is_alike(&it, again));
     let mut suspects = 0;
+    let mut tries = BTreeMap::<&str, usize>::new();
     let mut cleared_until = 0;
     for entry in entries.iter().filter(|entry| entry.has_data) {
         let key = slice(stored, entry.key.clone());
         let Some(name) = text_in(key).filter(|_| entry.key.start >= cleared_until) else {
             continue;
         };
-        if kept_entries.contains_key(slice(stored, entry.whole())) {
+        let is_tried = tries.get(name) == Some(&NAMESAKES_MAX);
+        if is_tried || kept_entries.contains_key(slice(stored, entry.whole())) {
             continue;
         }
         if kept_keys.get(key) < keys.get(key) {
@@ -213,6 +217,7 @@ pub(super) fn ignored(
         } else {
             continue;
         }
+        *tries.entry(name).or_default() += 1;
         suspects += 1;
         if suspects == SUSPECTS_MAX {
             break;

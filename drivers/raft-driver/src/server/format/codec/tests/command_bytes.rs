@@ -67,3 +67,63 @@ fn command_that_fits_only_with_the_plain_encoding_is_accepted() {
     assert_eq!(out, plain);
     assert!(encode_command(&command, plain.len() - 1, &mut Vec::new()).is_err());
 }
+
+#[test]
+fn stored_bytes_keep_their_variant_when_their_type_is_wrapped_in_an_untagged_enum() {
+    #[derive(PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Wrapped {
+        Old(String, Vec<u8>),
+        New(String, String),
+    }
+
+    for bytes in [b"text".to_vec(), vec![200]] {
+        let stored = command_bytes(&("key".to_owned(), bytes.clone()));
+        let read: Wrapped = decode_command(&stored, Writer::NotLater).unwrap();
+        assert_eq!(read, Wrapped::Old("key".into(), bytes));
+    }
+}
+
+#[test]
+fn stored_bytes_are_read_by_a_flattened_type() {
+    #[derive(PartialEq, Debug, Serialize, Deserialize)]
+    struct Stored {
+        id: u128,
+        data: Vec<u8>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct Collecting {
+        id: u128,
+        #[serde(flatten)]
+        rest: BTreeMap<String, Value>,
+    }
+
+    let (id, data) = (u128::MAX, vec![1, 200]);
+    let stored = command_bytes(&Stored { id, data });
+    let read: Collecting = decode_command(&stored, Writer::Later).unwrap();
+    assert_eq!((read.id, &read.rest["data"]), (id, &json!([1, 200])));
+}
+
+#[test]
+fn a_type_that_wants_a_byte_string_or_converts_it_still_gets_one() {
+    #[derive(PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Either {
+        Bytes(ExactBytes),
+        List(Vec<u8>),
+    }
+
+    #[derive(PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Converted {
+        Text(String),
+    }
+
+    let command = Either::Bytes(ExactBytes(b"text".to_vec()));
+    let stored = command_bytes(&command);
+    let read: Either = decode_command(&stored, Writer::NotLater).unwrap();
+    assert_eq!(read, command);
+    let read: Converted = decode_command(&stored, Writer::NotLater).unwrap();
+    assert_eq!(read, Converted::Text("text".into()));
+}

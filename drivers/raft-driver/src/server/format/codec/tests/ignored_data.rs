@@ -1,6 +1,7 @@
 //! Data that a type would ignore is reported.
 
 use super::*;
+use crate::server::{Frozen, SnapshotReader};
 
 /// The first field of `value` that `T` ignores. A command and a snapshot must give the same.
 fn ignored<T: DeserializeOwned>(value: &impl Serialize) -> Option<String> {
@@ -348,7 +349,7 @@ fn bytes_that_are_longer_than_an_array_are_not_cut_off() {
 }
 
 #[test]
-fn bytes_that_a_flattened_option_would_drop_are_found_in_a_command() {
+fn a_flattened_option_keeps_the_bytes_of_a_command() {
     #[derive(Serialize, Deserialize)]
     struct Upload {
         bytes: Vec<u8>,
@@ -362,5 +363,53 @@ fn bytes_that_a_flattened_option_would_drop_are_found_in_a_command() {
 
     let mut stored = Vec::new();
     encode_command(&Upload { bytes: vec![1, 2] }, usize::MAX, &mut stored).unwrap();
-    assert!(ignored_in(decode_command::<Flattened>(&stored, Writer::NotLater)).is_some());
+    let read: Flattened = decode_command(&stored, Writer::NotLater).unwrap();
+    assert_eq!(read.upload.unwrap().bytes, [1, 2]);
+
+    let fields = BTreeMap::from(["bytes", "added"].map(|name| (name.to_owned(), vec![1_u8, 2])));
+    stored.clear();
+    encode_command(&fields, usize::MAX, &mut stored).unwrap();
+    let found = ignored_in(decode_command::<Flattened>(&stored, Writer::NotLater));
+    assert!(found.unwrap().starts_with("the field `added`"));
+}
+
+/// An item of a state, whose field `earlier` was renamed with an alias.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Item {
+    A {
+        #[serde(alias = "earlier")]
+        kept: u8,
+        renamed: Option<u8>,
+    },
+}
+
+/// What a list of items ignores in a snapshot.
+fn hidden_in_snapshot(items: &[Value]) -> Option<String> {
+    let snapshot = SnapshotReader::from_bytes(0, encoded(&items));
+    let field = ignored_in(<Vec<Item> as Frozen>::read(snapshot))?;
+    Some(field.split(" of ").next().unwrap().into())
+}
+
+#[test]
+fn a_field_that_a_tagged_type_ignores_is_found_in_a_snapshot() {
+    let item = |old| json!({"type": "A", "kept": 1, "old": old});
+    assert_eq!(hidden_in_snapshot(&[item(0), item(0)]), None);
+    let found = hidden_in_snapshot(&[item(0), item(1)]);
+    assert_eq!(found.unwrap(), "the field `old`");
+}
+
+#[test]
+fn a_hidden_field_is_found_behind_many_uses_of_an_alias() {
+    let mut items = vec![json!({"type": "A", "earlier": 1}); 1000];
+    assert_eq!(hidden_in_snapshot(&items), None);
+    items.push(json!({"type": "A", "earlier": 1, "old": 1}));
+    assert_eq!(hidden_in_snapshot(&items).unwrap(), "the field `old`");
+}
+
+#[test]
+fn a_snapshot_that_is_too_long_to_be_searched_is_read_whole() {
+    let state = (json!({"type": "A"}), "a".repeat(SEARCHED_BYTES_MAX), 7);
+    let snapshot = SnapshotReader::from_bytes(0, encoded(&state));
+    assert!(<(Value, String, u8) as Frozen>::read(snapshot).unwrap() == state);
 }
