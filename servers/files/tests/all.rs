@@ -2,9 +2,11 @@
 
 mod background;
 mod bodies;
+mod chunk_files;
 mod clients;
 mod directories;
 mod faults;
+mod formats;
 mod limits;
 mod metadata;
 mod model;

@@ -1,16 +1,15 @@
-//! The metadata, the planner and the formats, without processes.
+//! The metadata and the planner, without processes.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use files::chunk::{self, BLOCK_BYTES, ChunkId, File, FileId};
+use files::chunk::{ChunkId, FileId};
 use files::metadata::*;
 use files::plan::{Step, plan, preferred};
-use files::wire::{Frame, Message, Reply, Request};
-use files::{Error, Result, Status};
+use files::wire::{Reply, Request};
+use files::{Error, Result};
 use proof_kit::{Random, random::Stream};
 use raft_driver::server::{Context, Frozen, InMemory, SnapshotReader};
-use serde::de::DeserializeOwned;
 
 pub(crate) const NEVER: Ages = Ages {
     trash: Duration::MAX,
@@ -334,10 +333,10 @@ fn localhost_is_the_same_machine_as_its_address() {
     }
 }
 
-const HOUR: Duration = Duration::from_secs(3600);
+pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
 /// Four servers, of which server 4 has no copies and wants an hour, and an object in the trash.
-fn with_trash_time() -> Metadata {
+pub(crate) fn with_trash_time() -> Metadata {
     let mut metadata = founded(4);
     apply(&mut metadata, Command::TrashTime(4, HOUR)).unwrap();
     put(&mut metadata, "a", &[]).unwrap();
@@ -369,17 +368,6 @@ fn the_longest_trash_time_counts_until_its_server_changes_it_or_has_left() {
 }
 
 #[test]
-fn the_formats_of_version_2_are_still_read() {
-    let command = Command::TrashTime(4, HOUR);
-    assert_eq!(command.version(), 2);
-    let frame = Frame::Whole(Message::Request(1, Request::Execute(Box::new(command))));
-    assert_eq!(frame.encode(), include_bytes!("specimens/commands-2"));
-    let saved = include_bytes!("specimens/names-2").to_vec();
-    let saved = Metadata::read(SnapshotReader::from_bytes(2, saved));
-    assert_eq!(saved.unwrap(), with_trash_time());
-}
-
-#[test]
 fn a_copy_is_not_unlisted_before_its_replacement_even_if_it_is_damaged() {
     let (mut metadata, id) = (founded(3), ChunkId(1, 1));
     put(&mut metadata, "a", &[1]).unwrap();
@@ -402,7 +390,7 @@ fn put_part(metadata: &mut Metadata, upload: u64, chunk: u64) {
 }
 
 /// An object, one in the trash, and an upload with a part.
-fn sample() -> (Metadata, u64) {
+pub(crate) fn sample() -> (Metadata, u64) {
     let mut metadata = founded(3);
     put(&mut metadata, "a", &[1]).unwrap();
     put(&mut metadata, "a", &[2, 3]).unwrap();
@@ -497,85 +485,6 @@ fn a_part_that_is_replaced_after_its_etag_was_compared_is_not_published() {
         Err(Error::InvalidPart)
     );
     assert!(change(&mut metadata, complete(seen + 1)).is_ok());
-}
-
-fn chunk_file(data: &[u8]) -> (File, Vec<u8>) {
-    let file = File {
-        id: FileId(ChunkId(1, 2), 3),
-        len: data.len() as u32,
-        crc: chunk::crc(data),
-    };
-    (file, [&file.head(7, data).unwrap(), data].concat())
-}
-
-#[test]
-fn a_changed_byte_spoils_its_block_or_the_head() {
-    let data = crate::support::random(BLOCK_BYTES + 10);
-    let (file, bytes) = chunk_file(&data);
-    let (head, tail) = (bytes.len() - data.len(), bytes.len() - 10);
-    for at in (0..head + 3).chain(tail - 3..bytes.len()) {
-        let mut bytes = bytes.clone();
-        bytes[at] ^= 1;
-        let read = |range| file.read(7, range, |it| Ok(bytes[it].to_vec())).ok();
-        assert_eq!(read(5..9), (at >= tail).then(|| data.slice(5..9)));
-        assert_eq!(
-            read(BLOCK_BYTES..data.len()).is_some(),
-            (head..tail).contains(&at)
-        );
-    }
-    assert_eq!(
-        [7, 8].map(|it| chunk::is_foreign(bytes.first_chunk().unwrap(), it)),
-        [false, true]
-    );
-}
-
-#[test]
-fn the_first_formats_are_still_read() {
-    let specimen = |name| {
-        std::fs::read(format!(
-            "{}/tests/specimens/{name}",
-            env!("CARGO_MANIFEST_DIR")
-        ))
-        .unwrap()
-    };
-    assert_eq!(specimen("chunk-1"), chunk_file(b"specimen").1);
-    assert_eq!(
-        Metadata::read(SnapshotReader::from_bytes(0, specimen("names-0"))).unwrap(),
-        sample().0
-    );
-}
-
-/// Requests, each behind one byte with its length.
-#[test]
-fn the_first_frames_still_mean_the_same() {
-    let (mut rest, mut metadata) = (
-        &include_bytes!("specimens/frames-1")[..],
-        Metadata::default(),
-    );
-    while let Some(len) = rest.split_off_first() {
-        let bytes = rest.split_off(..usize::from(*len)).unwrap();
-        let frame = Frame::decode(bytes).unwrap().0;
-        assert_eq!(frame.encode(), bytes);
-        if let Frame::Whole(Message::Request(_, Request::Execute(command))) = frame {
-            apply(&mut metadata, *command).unwrap();
-        }
-    }
-    assert_eq!(metadata.buckets["b"].objects["a/b"].content.size, 8);
-}
-
-#[test]
-fn a_report_with_an_alarm_keeps_its_bytes() {
-    // The type of a report is public only as a part of a status, so a field stands for it.
-    fn parse<T: DeserializeOwned>(_field: fn(Status) -> T, text: &str) -> T {
-        serde_json::from_str(text).unwrap()
-    }
-    let fixture = concat!(
-        r#"{"space":null,"scrub_age_seconds":3,"is_scrub_overdue":false,"#,
-        r#""last_shift":5,"release":6,"conflict":"two clusters"}"#
-    );
-    let report = parse(|mut status| status.reports.remove(&1).unwrap(), fixture);
-    assert_eq!(report.conflict.as_deref(), Some("two clusters"));
-    assert_eq!(serde_json::to_string(&report).unwrap(), fixture);
 }
 
 #[test]
