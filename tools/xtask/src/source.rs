@@ -103,9 +103,19 @@ const TEST_ATTRIBUTES: [&str; 2] = ["#[cfg(test)]", "#[cfg(all(test,"];
 
 /// The same code with items behind `#[cfg(test)]` blanked, line by line. Comments and literals must be gone.
 pub(crate) fn without_tests(code: &str) -> String {
+    without_items(code, &TEST_ATTRIBUTES)
+}
+
+/// The same code with `#[test]` functions blanked, line by line. Comments and literals must be gone.
+pub(crate) fn without_test_functions(code: &str) -> String {
+    without_items(code, &["#[test]"])
+}
+
+/// The same code with the items that have one of these attributes blanked.
+fn without_items(code: &str, attributes: &[&str]) -> String {
     let mut kept = String::with_capacity(code.len());
     let mut rest = code;
-    while let Some(at) = TEST_ATTRIBUTES
+    while let Some(at) = attributes
         .iter()
         .filter_map(|attribute| rest.find(attribute))
         .min()

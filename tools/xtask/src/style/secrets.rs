@@ -1,7 +1,7 @@
 //! Keys and passwords stay out of messages, in every crate.
 //!
 //! It goes by names, so call a secret one of [`NAMES`]. A type that hides its content, such as
-//! `Password`, may be a field of any other.
+//! `Password`, may be a field of any other. Tests are exempt, because their secrets are made up.
 
 use super::{File, numbered};
 use crate::source;
@@ -49,6 +49,7 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
     let mut findings = Vec::new();
     for file in files.iter().filter(|file| is_product(&file.path)) {
         let code = source::without_tests(&source::without_text(&file.text));
+        let code = source::without_test_functions(&code);
         let (mut derives, mut message) = (Extent::default(), Extent::default());
         let mut is_accepted = false;
         for ((number, line), original) in numbered(&code).zip(file.text.lines()) {
@@ -162,6 +163,14 @@ mod tests {
         ] {
             assert_eq!(count(text), 1, "{text}");
         }
+    }
+
+    #[test]
+    fn a_test_function_is_skipped_but_not_the_code_after_it() {
+        let function = "fn a() {\n    if b {}\n    assert!(origin.has_password);\n}\n";
+        assert_eq!(count(&format!("#[test]\n{function}")), 0);
+        assert_eq!(count(&format!("#[test]\n{function}{function}")), 1);
+        assert_eq!(count(&format!("// #[test]\n{function}")), 1);
     }
 
     #[test]

@@ -328,8 +328,7 @@ fn the_stored_backup_of_a_cluster_with_a_password_opens() {
     let manifest = parse(include_str!("../../../tests/specimens/password.manifest")).unwrap();
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/password.backup");
     let (origin, store) = archive::read(&file).unwrap();
-    let is_protected = origin.has_password;
-    assert!(is_protected);
+    assert!(origin.has_password);
     assert_eq!((manifest.len(), manifest[0].1), (1, origin));
     assert_eq!(store.entries().count(), 1);
 }
