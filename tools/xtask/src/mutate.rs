@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use crate::mutation::Mutant;
 use crate::steps::{CENTRAL_CRATES, DRIVER_CRATES};
 use crate::tools::{self, Context};
-use crate::workspace::{crate_name, without_prefix};
+use crate::workspace::{self, crate_name, without_prefix};
 use build::{Build, package_of};
 use suite::{Suite, Verdict};
 
@@ -140,14 +140,16 @@ pub(crate) fn central_files(context: &Context, words: &[String]) -> Result<()> {
 }
 
 fn measure(context: &Context, arguments: &Arguments, files: &[&str]) -> Result<()> {
-    let all = generated::list(context, &arguments.packages, files)?;
+    let members = workspace::packages(context)?;
+    let all = generated::list(context, &members, &arguments.packages, files)?;
     let mut sample = Vec::new();
     for package in &arguments.packages {
         let mut order = generated::shuffled(arguments.select(&all, package), arguments.seed);
         if arguments.is_second {
             order.reverse();
         }
-        let drawn = build::first_that_compile(context, &order, arguments.sample_size(package))?;
+        let wanted = arguments.sample_size(package);
+        let drawn = build::first_that_compile(context, &members, &order, wanted)?;
         println!("   {package}: {} of {} mutants", drawn.len(), order.len());
         sample.extend(drawn);
     }
@@ -164,7 +166,7 @@ fn measure(context: &Context, arguments: &Arguments, files: &[&str]) -> Result<(
     }
 
     let page = context.read(PAGE)?;
-    let build = Build::new(context, &sample)?;
+    let build = Build::new(context, &members, &sample)?;
     let mut table = String::from(HEADING);
     let mut unexplained = 0;
     for package in &arguments.packages {

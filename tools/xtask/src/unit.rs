@@ -55,13 +55,13 @@ pub(crate) fn optimised(context: &Context, tiers: Tiers, words: &[&str]) -> Resu
 }
 
 /// The flags that make `cargo test -p PACKAGE` run the package's slow tests too, optimised.
-pub(crate) fn with_slow_tests(context: &Context, package: &str) -> Result<Vec<&'static str>> {
+pub(crate) fn with_slow_tests(package: &Package) -> Vec<&'static str> {
     let mut flags = vec![PROFILES];
     // Cargo refuses the features of a crate that the package does not depend on.
-    if has_marks(&workspace::find(context, package)?) {
+    if has_marks(package) {
         flags.push(Tiers::QuickAndSlow.flag());
     }
-    Ok(flags)
+    flags
 }
 
 fn has_marks(package: &Package) -> bool {

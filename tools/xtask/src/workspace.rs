@@ -29,6 +29,7 @@ pub(crate) const LAYERS: [&str; 3] = ["algorithms", "io", "drivers"];
 const PREFIX: &str = "quorate-";
 
 /// A member of the workspace.
+#[derive(Clone)]
 pub(crate) struct Package {
     pub(crate) name: String,
     /// Relative to the root of the repository.
@@ -153,8 +154,13 @@ pub(crate) fn packages(context: &Context) -> Result<Vec<Package>> {
 /// The member with this name, in which a library's prefix may be left out. It is an error if there
 /// is none.
 pub(crate) fn find(context: &Context, name: &str) -> Result<Package> {
-    let package = packages(context)?
-        .into_iter()
+    find_among(&packages(context)?, name).cloned()
+}
+
+/// As [`find`], among members that the caller has read already. It does not run cargo.
+pub(crate) fn find_among<'p>(members: &'p [Package], name: &str) -> Result<&'p Package> {
+    let package = members
+        .iter()
         .find(|it| without_prefix(&it.name) == without_prefix(name));
     package.with_context(|| format!("the workspace has no crate {name}"))
 }

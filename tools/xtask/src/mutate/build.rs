@@ -15,7 +15,8 @@ use crate::mutation::{
     Copy, Mutant, arm_at, compose, is_in_const_function, is_in_iterator_function,
 };
 use crate::tools::{self, Context};
-use crate::{unit, workspace};
+use crate::unit;
+use crate::workspace::{self, Package};
 
 /// How many mutants are type-checked together.
 const BATCH: usize = 150;
@@ -30,6 +31,7 @@ pub(super) fn package_of(mutant: &Mutant) -> &str {
 /// The first `wanted` of one package's mutants that compile.
 pub(super) fn first_that_compile(
     context: &Context,
+    members: &[Package],
     mutants: &[Mutant],
     wanted: usize,
 ) -> Result<Vec<Mutant>> {
@@ -43,7 +45,7 @@ pub(super) fn first_that_compile(
             }
         }
         let package = package_of(&batch[0]);
-        let (build, rejected) = Build::without_errors(context, package, together)?;
+        let (build, rejected) = Build::without_errors(context, members, package, together)?;
         for mutant in batch.iter().filter(|it| !rejected.contains(&it.number)) {
             if build.can_select(mutant) || build.compiles_with(mutant)? {
                 found.push(mutant.clone());
@@ -65,12 +67,18 @@ pub(super) fn is_rejection(error: &anyhow::Error) -> bool {
 /// A copy of the workspace with mutants in it.
 pub(super) struct Build<'c> {
     context: &'c Context,
+    /// The workspace's packages, which are read once for all builds.
+    members: &'c [Package],
     copy: Copy,
     selectable: BTreeSet<u32>,
 }
 
 impl<'c> Build<'c> {
-    pub(super) fn new(context: &'c Context, mutants: &[Mutant]) -> Result<Self> {
+    pub(super) fn new(
+        context: &'c Context,
+        members: &'c [Package],
+        mutants: &[Mutant],
+    ) -> Result<Self> {
         let mut selectable = Vec::new();
         for mutant in mutants {
             selectable.push(mutant.clone());
@@ -83,6 +91,7 @@ impl<'c> Build<'c> {
         }
         Ok(Self {
             context,
+            members,
             copy: Copy::make(context, "mutate", &selectable)?,
             selectable: selectable.iter().map(|mutant| mutant.number).collect(),
         })
@@ -92,12 +101,13 @@ impl<'c> Build<'c> {
     /// That takes rounds, because one error can hide another.
     fn without_errors(
         context: &'c Context,
+        members: &'c [Package],
         package: &str,
         mut remaining: Vec<Mutant>,
     ) -> Result<(Self, BTreeSet<u32>)> {
         let mut rejected = BTreeSet::new();
         loop {
-            let build = Self::new(context, &remaining)?;
+            let build = Self::new(context, members, &remaining)?;
             let (compiles, output) = tools::capture(&mut build.check(package)?)?;
             if compiles {
                 return Ok((build, rejected));
@@ -130,9 +140,14 @@ impl<'c> Build<'c> {
         Ok(cargo)
     }
 
+    /// The member with this name, in which a library's prefix may be left out.
+    pub(super) fn package(&self, name: &str) -> Result<&Package> {
+        workspace::find_among(self.members, name)
+    }
+
     /// Cargo in the copy, for one crate with all its features.
     fn cargo(&self, package: &str, words: &[&str]) -> Result<Command> {
-        let package = workspace::find(self.context, package)?;
+        let package = self.package(package)?;
         let mut cargo = self.copy.debug_cargo(self.context, words);
         cargo.args(["--all-features", "-p", &package.name]);
         Ok(cargo)
@@ -188,7 +203,7 @@ impl<'c> Build<'c> {
 
     fn cargo_test(&self, package: &str) -> Result<Command> {
         let mut cargo = self.cargo(package, &["test"])?;
-        cargo.args(unit::with_slow_tests(self.context, package)?);
+        cargo.args(unit::with_slow_tests(self.package(package)?));
         Ok(cargo)
     }
 

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::mutation::{Edit, Kind, Mutant, hash};
 use crate::tools::{self, Context};
-use crate::workspace;
+use crate::workspace::{self, Package};
 
 /// Another version lists other mutants, and so gives other samples.
 const VERSION: &str = "27.1.0";
@@ -58,14 +58,19 @@ fn install(context: &Context) -> Result<()> {
 }
 
 /// The mutants of these packages, in the order of their sources. With `files`, only of those files.
-pub(super) fn list(context: &Context, packages: &[String], files: &[&str]) -> Result<Vec<Mutant>> {
+pub(super) fn list(
+    context: &Context,
+    members: &[Package],
+    packages: &[String],
+    files: &[&str],
+) -> Result<Vec<Mutant>> {
     install(context)?;
     let mut cargo = context.cargo(&["mutants", "--list", "--diff", "--colors=never"]);
     cargo.arg("--level=error").args(LEFT_OUT);
     for name in packages {
         cargo
             .arg("--package")
-            .arg(workspace::find(context, name)?.name);
+            .arg(&workspace::find_among(members, name)?.name);
     }
     cargo.args(files.iter().map(|file| format!("--file={file}")));
     parse(&tools::output(&mut cargo, "cargo-mutants makes no list")?)

@@ -12,7 +12,7 @@ use super::build::{Build, package_of};
 use super::suite::{Suite, Verdict};
 use crate::mutation::{BY_TEST, Mutant, read_all};
 use crate::tools::Context;
-use crate::workspace;
+use crate::workspace::{self, Package};
 
 /// The packages that have such mutants.
 pub(crate) fn packages(context: &Context) -> Result<Vec<String>> {
@@ -48,10 +48,11 @@ pub(super) fn verify(context: &Context, arguments: &Arguments) -> Result<()> {
         return Ok(());
     }
 
-    let build = Build::new(context, &mutants)?;
+    let members = workspace::packages(context)?;
+    let build = Build::new(context, &members, &mutants)?;
     let mut survivors = Vec::new();
     for of_package in mutants.chunk_by(|a, b| package_of(a) == package_of(b)) {
-        survivors.extend(survivors_among(context, &build, of_package)?);
+        survivors.extend(survivors_among(&build, of_package)?);
     }
     ensure!(
         survivors.is_empty(),
@@ -62,26 +63,21 @@ pub(super) fn verify(context: &Context, arguments: &Arguments) -> Result<()> {
 }
 
 /// Selects all tests of a package, also those that a plain `cargo test` leaves out.
-fn targets(context: &Context, package: &str) -> Result<&'static [&'static str]> {
+fn targets(package: &Package) -> &'static [&'static str] {
     // Cargo refuses a pattern that matches nothing.
-    let has_programs = !workspace::find(context, package)?.test_programs.is_empty();
-    Ok(if has_programs {
-        &["--lib", "--test=*"]
-    } else {
+    if package.test_programs.is_empty() {
         &["--lib"]
-    })
+    } else {
+        &["--lib", "--test=*"]
+    }
 }
 
 /// Tests the mutants of one package.
-fn survivors_among<'m>(
-    context: &Context,
-    build: &Build,
-    mutants: &'m [Mutant],
-) -> Result<Vec<&'m str>> {
+fn survivors_among<'m>(build: &Build, mutants: &'m [Mutant]) -> Result<Vec<&'m str>> {
     let package = mutants.first().map_or("", package_of);
     println!("== {package}");
     let expected = Vec::from_iter(mutants.iter().flat_map(|mutant| &mutant.expected));
-    let targets = targets(context, package)?;
+    let targets = targets(build.package(package)?);
     let mut tests = build.tests(package, targets)?;
     tests.retain(|test| expected.iter().any(|name| test.is_called(name)));
     for test in &mut tests {
@@ -128,8 +124,9 @@ mod tests {
 
     #[test]
     fn package_without_test_programs_has_only_its_unit_tests() {
-        let context = Context::for_tests();
-        assert_eq!(targets(&context, "raft-c").unwrap(), ["--lib"]);
-        assert_eq!(targets(&context, "links").unwrap(), ["--lib", "--test=*"]);
+        let members = workspace::packages(&Context::for_tests()).unwrap();
+        let targets_of = |name| targets(workspace::find_among(&members, name).unwrap());
+        assert_eq!(targets_of("raft-c"), ["--lib"]);
+        assert_eq!(targets_of("links"), ["--lib", "--test=*"]);
     }
 }

@@ -147,7 +147,7 @@ fn tests(context: &Context, package: &Package, number: u64) -> Result<Slice> {
     }
     let line = format!(
         "SOAK={number} cargo test {} -p {} --all-features --lib --test '*'",
-        unit::with_slow_tests(context, &package.name)?.join(" "),
+        unit::with_slow_tests(package).join(" "),
         package.name
     );
     Ok(Slice { line, commands })
