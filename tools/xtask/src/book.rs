@@ -85,7 +85,11 @@ fn chapters(files: &Files) -> BTreeSet<String> {
 
 /// Every page of the repository.
 fn pages(files: &Files) -> impl Iterator<Item = (&String, &String)> {
-    files.iter().filter(|(path, _)| path.ends_with(".md"))
+    files.iter().filter(|(path, _)| is_page(path))
+}
+
+fn is_page(path: &str) -> bool {
+    path.ends_with(".md")
 }
 
 fn files_in<'a>(files: &'a Files, folder: &str) -> Vec<&'a str> {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Files, files_in, markdown};
+use super::{Files, files_in, is_page, markdown};
 
 const FRONT_PAGE: &str = "README.md";
 
@@ -26,12 +26,11 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
     let (mut findings, reached) = (Vec::new(), reached_pages(files));
     for (page, text) in files {
         let mut report = |what: String| findings.push(format!("{page}: {what}"));
-        let is_page = page.ends_with(".md");
-        let is_shown = |line: &&str| is_page || line.starts_with("//!");
+        let is_shown = |line: &&str| is_page(page) || line.starts_with("//!");
         for line in text.lines().filter(is_shown).filter(is_unlocked) {
             report(format!("add --locked to `{line}`"));
         }
-        if !is_page || text.is_empty() {
+        if !is_page(page) || text.is_empty() {
             continue;
         }
         if !reached.contains(page) && !page.contains("/tests/") {
@@ -64,7 +63,7 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
 fn reached_pages(files: &Files) -> BTreeSet<String> {
     let (mut reached, mut waiting) = (BTreeSet::new(), vec![FRONT_PAGE.to_owned()]);
     while let Some(page) = waiting.pop() {
-        if let Some(text) = files.get(&page).filter(|_| page.ends_with(".md"))
+        if let Some(text) = files.get(&page).filter(|_| is_page(&page))
             && reached.insert(page.clone())
         {
             let links = markdown::links(text);

@@ -49,7 +49,7 @@ fn is_prose(path: &str, line: &str) -> bool {
     if path.ends_with(".rs") {
         line.trim_start().starts_with("//")
     } else {
-        path.ends_with(".md") && path != TABLE_OF_RELEASES
+        super::is_page(path) && path != TABLE_OF_RELEASES
     }
 }
 
