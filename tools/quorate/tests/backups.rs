@@ -30,13 +30,18 @@ fn a_backup_goes_to_a_path_relative_to_the_caller_or_to_the_standard_output() {
     let data = &root.path().join("data");
     let _node = single_node(data, 7);
 
-    success(
+    let printed = success(
         command(data, "backup file")
             .current_dir(&root)
             .output()
             .unwrap(),
     );
-    assert_eq!(restored(&root.path().join("file")), 7);
+    let file = root.path().join("file").canonicalize().unwrap();
+    assert_eq!(
+        String::from_utf8(printed).unwrap(),
+        format!("wrote the backup {}\n", file.display())
+    );
+    assert_eq!(restored(&file), 7);
 
     let streamed = root.path().join("streamed");
     fs::write(
