@@ -115,8 +115,8 @@ impl Cluster {
     /// keys instead of forwarding them.
     pub async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
         let is_in_sync = |nodes: &str| nodes.matches("level").count() == self.clients.len() - 1;
-        // A node of release 3 can report `level` too early, so check `INFO` too. A node of release
-        // 2 has no such field there.
+        // The upgrade tests start other programs here, which may report `level` too early or lack
+        // this field. So check `INFO` too, and wait only while it says 0.
         let has_caught_up = |info: &str| !info.contains("mesh_caught_up:0");
         for index in 0..self.clients.len() {
             self.wait(index, &["MESH.NODES"], is_in_sync).await?;
