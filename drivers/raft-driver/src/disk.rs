@@ -114,13 +114,15 @@ pub trait Disk<S> {
     /// The storage failed.
     fn read(&mut self, of: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, Self::Error>;
 
-    /// Polls the `append` that is in flight.
+    /// Polls the `append` that is in flight. A disk whose `append` can return [`Stored::Later`]
+    /// must implement this. The default never reports the write as complete, so the node
+    /// acknowledges nothing that may not be stored.
     ///
     /// # Errors
     ///
     /// The storage failed.
     fn poll_append(&mut self) -> Result<Stored, Self::Error> {
-        Ok(Stored::Done(()))
+        Ok(Stored::Later)
     }
 
     /// Polls the `save` that is in flight. Returns [`Stored::Full`] if there is none.
@@ -132,13 +134,14 @@ pub trait Disk<S> {
         Ok(Stored::Full)
     }
 
-    /// Polls the `keep` that is in flight.
+    /// Polls the `keep` that is in flight. The default never reports the write as complete, like
+    /// that of [`poll_append`](Disk::poll_append).
     ///
     /// # Errors
     ///
     /// The storage failed.
     fn poll_keep(&mut self) -> Result<Stored, Self::Error> {
-        Ok(Stored::Done(()))
+        Ok(Stored::Later)
     }
 
     /// Whether the records take so much space that the node should make a snapshot, even though its

@@ -1,14 +1,19 @@
-//! The calls of `Disk`, without a node: its defaults, `Threaded` over `Files`, and `Flash`.
+//! The calls of `Disk`: its defaults, `Threaded` over `Files`, and `Flash`.
 
 use std::io::ErrorKind;
 use std::sync::mpsc;
 
 use node_io::testing::{Fault, SimulatedDirectory};
 use raft_driver::flashlog::Error;
-use raft_driver::{Disk, EntryId, Files, Flash, LogIndex, Part, Snapshot, Stored, Term, Threaded};
+#[allow(unused_imports, reason = "Raft has these methods itself")]
+use raft_driver::protocol::Protocol as _;
+use raft_driver::{
+    Config, Disk, EntryId, Files, Flash, Instant, LogIndex, Node, Origin, Part, Place, Snapshot,
+    Stored, Term, Threaded,
+};
 
 use crate::common::{assert_says, wait_for};
-use crate::world::{List, Medium};
+use crate::world::{List, Medium, name};
 
 const DONE: Stored = Stored::Done(());
 
@@ -49,14 +54,62 @@ impl Disk<List> for Minimal {
 }
 
 #[test]
-fn by_default_a_disk_has_nothing_in_flight_and_asks_for_nothing() {
+fn by_default_a_disk_completes_no_write_and_asks_for_nothing() {
     let mut disk = Minimal;
-    assert_eq!([disk.poll_append(), disk.poll_keep()], [Ok(DONE); 2]);
+    assert_eq!(
+        [disk.poll_append(), disk.poll_keep()],
+        [Ok(Stored::Later); 2]
+    );
     assert_eq!(disk.poll_save(), Ok(Stored::Full));
     assert!(!disk.wants_snapshot() && !disk.can_defer_compaction() && !disk.is_damage(&()));
     assert!(disk.has_room(usize::MAX));
     assert!(!disk.read_back(&snapshot_of(1), |_, _| Ok(true)));
     assert_eq!(disk.close(), Ok(()));
+}
+
+/// Acts like a wrapper that passes on only the required methods, to a disk whose writes hang.
+struct Forgetful;
+
+impl Disk<List> for Forgetful {
+    type Error = ();
+
+    fn open(&mut self, _: &mut dyn FnMut(&[u8])) -> Result<(), ()> {
+        Ok(())
+    }
+
+    fn append(&mut self, _: &[&[u8]], _: Option<&Snapshot>) -> Result<Stored, ()> {
+        Ok(Stored::Later)
+    }
+
+    fn save(&mut self, _: &List, _: EntryId) -> Result<Stored<Snapshot>, ()> {
+        Ok(Stored::Later)
+    }
+
+    fn keep(&mut self, _: &Part<'_>) -> Result<Stored, ()> {
+        Ok(Stored::Later)
+    }
+
+    fn read(&mut self, _: &Snapshot, _: u64, _: &mut [u8]) -> Result<bool, ()> {
+        Ok(false)
+    }
+}
+
+#[test]
+fn a_write_in_flight_is_not_acknowledged_by_a_disk_that_lacks_the_polls() {
+    type Single = Node<List, Forgetful, [u8; 4], Vec<u8>, [Place<[u8; 4]>; 8]>;
+    let (settings, memory) = (
+        Config::builder(name(0)),
+        (vec![0; 2048], Default::default()),
+    );
+    let mut node: Single =
+        Node::start(settings, Origin::Found, Forgetful, memory, 7, Instant::ZERO).unwrap();
+    for millis in (0..5000).step_by(50) {
+        let now = Instant::from_micros(millis * 1000);
+        node.execute(now, [0; 4], &mut |_| {});
+        node.serve(now, &mut |_| {}).unwrap();
+    }
+    assert_eq!(node.raft().unwrap().commit(), LogIndex::ZERO);
+    assert_eq!(Forgetful.poll_keep(), Ok(Stored::Later));
 }
 
 /// An open disk, and its wake-ups.
