@@ -209,7 +209,7 @@ typedef struct {
     /* All members run this QUORATE_STATE_VERSION or a later one, and none is on trial. A dead
      * member keeps it 0 until you remove it. With version 0 it is always 1. */
     uint8_t is_group_updated;
-    uint8_t is_old_key_retired; /* The node refuses `old_key`, also after a reset, or has none. */
+    uint8_t is_old_key_retired; /* The node has an `old_key`, and refuses it also after a reset. */
     uint8_t is_removed;       /* The node stays out, and its calls wait, until quorate_forget. */
     uint8_t is_majority_lost; /* No leader for 20 election timeouts: most are off, cut off or erased. */
 } quorate_info;

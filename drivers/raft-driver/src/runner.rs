@@ -289,7 +289,7 @@ pub fn new<
 ) {
     // These are set here, because `Resources::new` has to leave everything zero.
     resources.shared.snapshot_bytes_max.set(SNAPSHOT);
-    resources.shared.old_key.set(keys::OldKey::Retired);
+    resources.shared.old_key.set(keys::OldKey::Absent);
     resources.shared.trial.set(settings.trial);
 
     let [first, second] = &resources.calls;

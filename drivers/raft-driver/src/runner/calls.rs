@@ -110,7 +110,7 @@ impl<S: StateMachine> Shared<S> {
             has_expired: Cell::new(false),
             is_group_updated: Cell::new(false),
             trial: Cell::new(Maybe::None),
-            old_key: Cell::new(OldKey::Retired),
+            old_key: Cell::new(OldKey::Absent),
             wear: Cell::new(Maybe::None),
             snapshot_bytes_max: Cell::new(0),
             skipped: Cell::new(LogIndex::ZERO),

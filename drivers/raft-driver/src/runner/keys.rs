@@ -28,7 +28,9 @@ use crate::Stored;
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum OldKey {
-    /// The mark is stored, or there is no old key.
+    /// The node has only one key, and cannot know whether that is the new one.
+    Absent,
+    /// The mark is stored.
     Retired,
     /// Frames are sent with the old key, and accepted with either key.
     InUse,
@@ -55,8 +57,8 @@ impl<S: StateMachine> Handle<'_, S> {
     }
 
     /// Whether this node refuses [the old key](Runner::with_old_key), and will still refuse it
-    /// after a reset. It is true without an old key. [`wait_for`](Self::wait_for) looks again when
-    /// it changes.
+    /// after a reset. It is false on a node with only one key, which may never have got the new
+    /// one. [`wait_for`](Self::wait_for) looks again when it changes.
     #[must_use]
     pub fn is_old_key_retired(&self) -> bool {
         self.shared.old_key.get() == OldKey::Retired
@@ -68,6 +70,14 @@ fn retire<S: StateMachine>(shared: &Shared<S>) {
     if shared.old_key.get() == OldKey::InUse {
         shared.old_key.set(OldKey::Refused);
         shared.wake_runner();
+    }
+}
+
+/// Notes that the journal has the mark. A node with two equal keys stores it too, but has retired
+/// nothing.
+fn note_mark<S>(shared: &Shared<S>) {
+    if shared.old_key.get() != OldKey::Absent {
+        shared.old_key.set(OldKey::Retired);
     }
 }
 
@@ -137,7 +147,7 @@ impl<
         let rotation = (key != old_key).then_some(rotation);
         shared.old_key.set(match rotation {
             Some(_) => OldKey::InUse,
-            None => OldKey::Retired,
+            None => OldKey::Absent,
         });
 
         Runner {
@@ -265,7 +275,7 @@ impl<'s, D: Storage, S: StateMachine> Open<D::Error> for Marked<'s, D, S> {
         // A stored mark means that the old key was retired before this start.
         let each = &mut |record: &[u8]| {
             if record == mark {
-                shared.old_key.set(OldKey::Retired);
+                note_mark(shared);
             }
             each(record);
         };
@@ -298,7 +308,7 @@ impl<E, J: Records<E>, S: StateMachine> Records<E> for Marked<'_, J, S> {
 
         let stored = self.inner.rewrite(records).await?;
         if is_marked && stored == Stored::Done(()) {
-            self.shared.old_key.set(OldKey::Retired);
+            note_mark(self.shared);
             self.shared.wake_callers();
         }
         Ok(stored)

@@ -136,6 +136,25 @@ fn board_that_was_away_retires_the_key_at_its_first_contact_with_a_quiescent_gro
 }
 
 #[test]
+fn board_that_never_got_the_new_key_reports_no_retirement() {
+    for old in [None, Some(&KEY)] {
+        let mut sim = simulation(1);
+        let nodes = [0, 1].map(|board| start_rotating(&mut sim, board));
+        let missed = start(&mut sim, 2, &KEY, old);
+        sim.commit(missed, 1);
+        nodes[0].retire_old_key().unwrap();
+        missed.retire_old_key().unwrap();
+        sim.wait_until(&nodes, Node::is_old_key_retired);
+        assert!(!missed.is_old_key_retired());
+
+        // The journal of a board with two equal keys has a mark.
+        let missed = start(&mut sim, 2, &KEY, old);
+        sim.run(1000);
+        assert!(!missed.is_old_key_retired());
+    }
+}
+
+#[test]
 fn later_firmware_skips_the_mark_and_can_rotate_again() {
     let mut sim = simulation(1);
     let mut nodes = [0, 1, 2].map(|board| start_rotating(&mut sim, board));
@@ -153,7 +172,6 @@ fn later_firmware_skips_the_mark_and_can_rotate_again() {
     for (board, old) in [(0, None), (1, Some(&NEW))] {
         let node = start(&mut sim, board, &NEW, old);
         sim.commit(node, 1);
-        assert!(node.is_old_key_retired());
     }
     for (board, node) in nodes.iter_mut().enumerate() {
         *node = start(&mut sim, board, &NEWER, Some(&NEW));
