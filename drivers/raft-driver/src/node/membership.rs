@@ -68,8 +68,9 @@ where
         Ok(())
     }
 
-    /// Asks for the log's first snapshot once a group that has formed gets a learner. The learner's
-    /// firmware may have another default state than the one on which the log builds.
+    /// Asks for the log's first snapshot once the group has a learner, as every member but the
+    /// bootstrap node is at first. The learner's firmware may have another default state than the
+    /// one on which the log builds.
     #[cfg(feature = "runner")]
     pub(crate) fn keep_first_entry_from_learners(&mut self) {
         let may_send_first_entry = |raft: &P| {
@@ -77,9 +78,15 @@ where
             raft.base().index == LogIndex::ZERO
                 && standings.any(|standing| standing == raft_core::Standing::Learner)
         };
-        if !self.admission.is_bootstrapping() && self.raft().is_some_and(may_send_first_entry) {
+        if self.raft().is_some_and(may_send_first_entry) {
             self.snapshots.note_lack_of_room();
         }
+    }
+
+    /// Whether the initial members do not all vote yet.
+    #[cfg(feature = "runner")]
+    pub(crate) const fn is_bootstrapping(&self) -> bool {
+        self.admission.is_bootstrapping()
     }
 
     /// Bootstraps the group if that is due, or requests admission.

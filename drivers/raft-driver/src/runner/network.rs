@@ -181,7 +181,11 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             let _ = raft.change_stickiness(self.election_timeout);
         }
 
-        node.keep_first_entry_from_learners();
+        // A snapshot stops a node on trial that cannot downgrade it, so the group would not form.
+        let may_revert = S::VERSION > 0 && handle.trial().is_some_and(|old| old < S::VERSION);
+        if !(may_revert && node.is_bootstrapping()) {
+            node.keep_first_entry_from_learners();
+        }
         node.serve_without_frames(now, Staging::load, &mut callback(handle, timer, outbox))?;
         if outbox.has_room_for_frame() {
             node.transmit_one(
@@ -366,7 +370,10 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 reports.note_admission(incoming.0, Err(reason), now);
                 message = None;
             }
+            // The bootstrap node is the only member at first. It must not count as an updated
+            // group, because its first snapshot goes to initial members of unknown versions.
             if S::VERSION > 0
+                && !self.node.is_bootstrapping()
                 && let Some(raft) = self.node.raft()
             {
                 let group = (raft, link.sessions());

@@ -36,7 +36,7 @@ use crate::{Sink, Source, State};
 ///
 /// A node stores the default state with which it has begun. Until its first snapshot it upgrades
 /// that state, unless the new default has the same bytes. So a new `Default` changes only groups
-/// that are created later. Give all initial members of a group the same one.
+/// that are created later. A new group begins with the default state of its lowest seed.
 pub trait StateMachine: Default + Serialize + DeserializeOwned {
     /// The commands that change the state.
     type Command: Serialize + DeserializeOwned;

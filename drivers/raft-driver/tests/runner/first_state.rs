@@ -4,7 +4,7 @@ use harness::flash_chips::{Chip, Kind};
 use raft_driver::runner::{Handle, StateMachine};
 use serde::{Deserialize, Serialize};
 
-use super::sim::Sim;
+use super::sim::{Sim, each_seed};
 
 /// A sum that begins at `FIRST`.
 #[derive(Serialize, Deserialize)]
@@ -57,8 +57,22 @@ fn begun() -> Sim {
     sim
 }
 
+/// One board that has begun with 70, has added 1, and has no snapshot.
+fn begun_alone() -> Sim {
+    let mut sim = Sim::new(1);
+    let node = sim.start_alone::<Sum<70>>();
+    assert_eq!(add(&mut sim, node), (71, true));
+    sim
+}
+
 #[test]
 fn update_that_changes_the_default_state_keeps_the_history() {
+    let mut sim = begun_alone();
+    let node = sim.start_alone::<Sum<5>>();
+    assert_eq!(add(&mut sim, node), (72, false));
+    let node = sim.start_alone::<Sum<6, 1>>();
+    assert_eq!(add(&mut sim, node), (73, false));
+
     let mut sim = begun();
     let nodes = sim.start_all::<Sum<5>>();
     assert_eq!(add(&mut sim, nodes[1]), (72, false));
@@ -68,9 +82,9 @@ fn update_that_changes_the_default_state_keeps_the_history() {
 
 #[test]
 fn equal_default_state_keeps_its_skipped_fields() {
-    let mut sim = begun();
-    let nodes = sim.start_all::<Sum<70, 1>>();
-    assert_eq!(add(&mut sim, nodes[1]), (72, true));
+    let mut sim = begun_alone();
+    let node = sim.start_alone::<Sum<70, 1>>();
+    assert_eq!(add(&mut sim, node), (72, true));
 }
 
 #[test]
@@ -80,6 +94,27 @@ fn spare_with_another_default_state_gets_that_of_the_group() {
     let spare = sim.start::<Sum<5>>(2);
     sim.wait_until(&[spare], Handle::is_voter);
     assert_eq!(add(&mut sim, spare).0, 72);
+}
+
+#[test]
+fn board_that_joins_a_log_without_a_snapshot_gets_the_first_state() {
+    let mut sim = begun_alone();
+    let newcomer = sim.start::<Sum<5>>(1);
+    sim.wait_until(&[newcomer], Handle::is_voter);
+    assert_eq!(add(&mut sim, newcomer).0, 72);
+}
+
+#[test]
+fn initial_members_with_other_default_states_get_that_of_the_bootstrap_node() {
+    each_seed(4, |seed| {
+        let mut sim = Sim::new(seed);
+        let first = sim.start::<Sum<70>>(0);
+        let second = sim.start::<Sum<5>>(1);
+        let third = sim.start::<Sum<6>>(2);
+        assert_eq!(add(&mut sim, first).0, 71);
+        assert_eq!(add(&mut sim, second).0, 72);
+        assert_eq!(add(&mut sim, third).0, 73);
+    });
 }
 
 #[test]

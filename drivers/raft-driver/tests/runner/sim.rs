@@ -173,6 +173,18 @@ impl Sim {
         node
     }
 
+    /// Starts the first board as its own only seed. Its log has no snapshot until it is long.
+    pub(super) fn start_alone<S: StateMachine>(&mut self) -> Handle<'static, S> {
+        let seeds: &'static [_] = &SEEDS;
+        let settings = Settings::new(id(0), &seeds[..1], &KEY, self.ether.random(1 << 30));
+        let (node, mut runner) = self.build_with(0, settings);
+        let stop = self.stops[0].clone();
+        self.spawn(0, async move {
+            stop.replace(Some(runner.run().await));
+        });
+        node
+    }
+
     /// Starts a board whose `MEMBERS` is 5.
     pub(super) fn start_large<S: StateMachine>(&mut self, board: usize) -> Handle<'static, S> {
         self.start_large_with(board, self.settings(board))

@@ -212,7 +212,7 @@ impl StateMachine for Unreadable {
 #[test]
 fn snapshot_that_cannot_be_read_back_never_replaces_the_log() {
     let mut sim = Sim::new(1);
-    let node = sim.start_all::<Unreadable>()[0];
+    let node = sim.start_alone::<Unreadable>();
     let acknowledged = sim.finish(async move {
         let mut count = 0;
         while node.execute(&command(count, 60)).await.is_ok() {
@@ -221,7 +221,7 @@ fn snapshot_that_cannot_be_read_back_never_replaces_the_log() {
         count
     });
     assert_eq!(sim.stops[0].take(), Some(Error::UnreadableState));
-    let node = sim.start_all::<Old>()[0];
+    let node = sim.start_alone::<Old>();
     let count = sim.finish(async move { node.read(Ledger::count).await });
     assert!(acknowledged > 0 && count.unwrap() >= acknowledged);
 }
