@@ -16,8 +16,6 @@ use crate::unit::{self, Tiers};
 use crate::{install, source, style, workspace};
 
 const CARGO_LLVM_COV: &str = "cargo-llvm-cov=0.8.5";
-/// The version of LLVM in the compiler, because the format of profiles changes.
-const LLVM_TOOLS: &str = "llvm-tools=22.1.2";
 
 /// For each line of a file that has code, counted from 1, whether it ran.
 type Lines = BTreeMap<usize, bool>;
@@ -57,13 +55,12 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 /// Runs the tests, and returns their coverage in LCOV's format.
 fn measure(context: &Context, home: &Path) -> Result<String> {
     let program = install::pinned(&context.target, CARGO_LLVM_COV, "cargo-llvm-cov")?;
-    let llvm_cov = install::pinned(&context.target, LLVM_TOOLS, "llvm-cov")?;
+    // The format of profiles changes with LLVM, so only the compiler's own tools can read them.
+    context.run(Command::new("rustup").args(["component", "add", "llvm-tools"]))?;
     let tool = |words: &[&str]| {
         let mut tool = Command::new(&program);
         tool.arg("llvm-cov").args(words).current_dir(&context.root);
-        tool.env("CARGO_TARGET_DIR", home)
-            .env("LLVM_COV", &llvm_cov);
-        tool.env("LLVM_PROFDATA", llvm_cov.with_file_name("llvm-profdata"));
+        tool.env("CARGO_TARGET_DIR", home);
         tool
     };
     // cargo-llvm-cov does not pass `--config` on, so cargo runs with its environment instead.
