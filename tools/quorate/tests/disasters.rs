@@ -207,6 +207,13 @@ fn a_host_is_salvaged_in_maintenance_and_restores_no_backup_that_lacks_a_group()
     new.refuse("restore salvaged --as successor", "lacks 1");
     new.succeed("restore salvaged --as successor --allow-missing-groups");
     assert_eq!(new.add(0), 8);
+
+    // The running successor takes one group of that backup again.
+    assert_eq!(new.add(1), 9);
+    new.succeed("destroy --group a");
+    new.refuse_while_running("restore salvaged --as successor");
+    new.succeed("restore salvaged --allow-missing-groups");
+    assert_eq!(new.add(0), 8);
 }
 
 #[slow]

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use raft_driver::server::host::Placement;
+use raft_driver::server::host::{Builder, Placement};
 
 use super::world::{SECOND, World};
 use crate::common::new_fixtures;
@@ -89,7 +89,7 @@ fn salvage_fixture_is_written() {
 #[test]
 fn the_stored_salvage_is_restored_with_the_end_of_its_log() {
     let root = fixtures().join("host/salvage");
-    let mut world = World::new(1);
+    let mut world = World::with(1, 7, Builder::allow_missing_groups);
     let restored = world.host(1).restore(root, &Placement::any(1));
     world.block_on(restored).unwrap();
     world.assert_holds(1, "a", 1..=5);

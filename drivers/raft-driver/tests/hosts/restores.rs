@@ -145,6 +145,16 @@ fn a_backup_without_a_manifest_is_restored_only_if_gaps_are_allowed() {
 }
 
 #[test]
+fn a_restore_names_a_damaged_header_and_not_the_manifest() {
+    let backup = tempdir().unwrap();
+    back_up(&mut spread(), 1, &backup);
+    fs::write(backup.path().join("a.memory.backup"), [7; 100]).unwrap();
+    let mut world = World::with(1, 7, |builder| builder);
+    let call = world.host(1).restore(&backup, &Placement::any(1));
+    assert_says(world.block_on(call).unwrap_err(), "a.memory.backup");
+}
+
+#[test]
 fn the_stored_manifest_confirms_the_stored_file() {
     let backup = tempdir().unwrap();
     copy_files(&fixtures().join("host/salvage"), &backup);

@@ -50,6 +50,14 @@ pub(super) struct Survey {
     pub(super) clusters: BTreeSet<u64>,
 }
 
+/// Whether a restore accepts a backup that may lack groups.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Gaps {
+    /// It does if the host was built with `allow_missing_groups`.
+    AsConfigured,
+    Allowed,
+}
+
 /// Combines the results of many groups into one call. Each unfinished group holds a reference, and
 /// the call ends when the last one is dropped.
 struct Tally {
@@ -447,7 +455,17 @@ impl Host {
     /// unless that is [allowed](super::Builder::allow_missing_groups). The log and
     /// [`Status::missing_groups`](super::Status::missing_groups) then name those groups.
     pub fn restore(&self, directory: impl AsRef<Path>, placement: &Placement) -> Call<Vec<String>> {
-        match self.survey_for_restore(directory.as_ref()) {
+        self.restore_groups(directory.as_ref(), placement, Gaps::AsConfigured)
+    }
+
+    /// Like [`restore`](Self::restore), for an operator's call, which can allow gaps itself.
+    pub(super) fn restore_groups(
+        &self,
+        directory: &Path,
+        placement: &Placement,
+        gaps: Gaps,
+    ) -> Call<Vec<String>> {
+        match self.survey_for_restore(directory, gaps) {
             Ok(survey) => self.restore_from(survey.predecessor, survey.found, placement.clone()),
             Err(why) => failed(Error::Invalid(why)),
         }
@@ -461,7 +479,7 @@ impl Host {
         folder: &str,
         placement: &Placement,
     ) -> Call<Vec<String>> {
-        let mut survey = match self.survey_for_restore(&own.join(folder)) {
+        let mut survey = match self.survey_for_restore(&own.join(folder), Gaps::AsConfigured) {
             Ok(survey) => survey,
             Err(why) => return failed(Error::Invalid(why)),
         };
@@ -472,21 +490,25 @@ impl Host {
         self.restore_from(survey.predecessor, survey.found, placement.clone())
     }
 
-    fn survey_for_restore(&self, directory: &Path) -> Result<Survey, String> {
+    fn survey_for_restore(&self, directory: &Path, gaps: Gaps) -> Result<Survey, String> {
         let survey = survey(directory, &self.setup.kinds)?;
+        // If no header can be read, no manifest is known to fit. The error must name the files.
+        if survey.clusters.is_empty() {
+            verify(&survey.found, &self.setup.kinds)?;
+        }
         // From its own backups a cluster restores single groups, and lacks none of the others.
         let own = self.status().cluster.map(|cluster| cluster.value());
         if own.is_none() || own != survey.predecessor.as_ref().map(|old| old.cluster.value()) {
-            self.audit(directory, &survey)?;
+            self.audit(directory, &survey, gaps)?;
         }
         Ok(survey)
     }
 
     /// Fails if a backup is not complete, and that is not allowed. Otherwise it records the groups
     /// that the backup should have, and logs what is wrong with it.
-    fn audit(&self, directory: &Path, survey: &Survey) -> Result<(), String> {
+    fn audit(&self, directory: &Path, survey: &Survey, gaps: Gaps) -> Result<(), String> {
         let audit = Audit::of(directory, survey)?;
-        if !self.setup.allows_missing_groups {
+        if gaps == Gaps::AsConfigured && !self.setup.allows_missing_groups {
             audit.check()?;
         }
         // The groups stay locked, so that none forms unnoticed meanwhile.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use super::backup::Gaps;
 use super::disasters::describe_logs;
 use super::{GroupError, Host, Placement, Status};
 use crate::server::Call;
@@ -180,7 +181,13 @@ fn mend_groups(host: &Host, disaster: Disaster, client: &mut Client<'_>) -> Resu
         }
         Disaster::Restore(restore) if restore.is_of_groups() => {
             let placement = placement(host, restore.group_members, &[]);
-            let names = wait(host, host.restore(restore.backup, &placement), client)?;
+            let gaps = if restore.allows_missing_groups {
+                Gaps::Allowed
+            } else {
+                Gaps::AsConfigured
+            };
+            let call = host.restore_groups(&restore.backup, &placement, gaps);
+            let names = wait(host, call, client)?;
             Vec::from_iter(
                 names
                     .iter()

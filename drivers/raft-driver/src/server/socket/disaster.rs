@@ -53,7 +53,7 @@ pub struct Restore {
 impl Restore {
     /// Whether it says nothing about a new cluster, and so suits a running host.
     pub(crate) fn is_of_groups(&self) -> bool {
-        self.members.is_empty() && !self.allows_missing_groups && self.terms == Terms::default()
+        self.members.is_empty() && self.terms == Terms::default()
     }
 }
 
