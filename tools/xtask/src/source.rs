@@ -106,7 +106,8 @@ pub(crate) fn without_tests(code: &str) -> String {
     without_items(code, &TEST_ATTRIBUTES)
 }
 
-/// The same code with `#[test]` functions blanked, line by line. Comments and literals must be gone.
+/// The same code with `#[test]` functions blanked, line by line. Comments and literals must be
+/// gone.
 pub(crate) fn without_test_functions(code: &str) -> String {
     without_items(code, &["#[test]"])
 }

@@ -139,9 +139,9 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// These checks have three gaps:
 ///
 /// - **Under `tag`, `untagged` or `flatten`, only a snapshot of up to 8 MiB is searched for unknown
-///   fields**, because the search takes about twenty times that memory. [`SnapshotReader::value`]
-///   does not search either. An optional field that you rename then loses its values, so check
-///   such types with `testing::replay`.
+///   fields.** After a change of the types, that search takes over 100 bytes of memory for each
+///   stored field. [`SnapshotReader::value`] does not search either. An optional field that you
+///   rename then loses its values, so check such types with `testing::replay`.
 /// - serde hides the variants of an enum that has `tag` without `content`. It also hides those of
 ///   an enum inside such a type, an `untagged` one or a flattened one. There an unknown variant is
 ///   found only in a field of a command of a later version. So **keep `other` out of such enums**.
@@ -171,7 +171,8 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// | Change of the field's type | What happens to an old command | What to do |
 /// |---|---|---|
 /// | to `serde_bytes`, `Bytes`, or another collection of integers | It is read as before. | Nothing. |
-/// | to `serde_json::Value`, or with `tag`, `untagged` or `flatten` around it | It is read as a list of numbers. | Nothing. |
+/// | to `serde_json::Value`, or with `tag`, `untagged` or `flatten` around it | It is read as a list of numbers. | Nothing, except in the next case. |
+/// | the same, if that part also has a type that is always a byte string, such as `Bytes` or `Uuid` | The stored bytes do not tell the two apart. The member may stop, and **`untagged` may take another variant**. | Add a new command instead. |
 /// | to `String`, or to items such as `Option<u8>` or a newtype | The member stops, except at a `String` of valid UTF-8. | Add a new command instead. |
 /// | to an array | The member stops at bytes of another length. | Add a new command instead. |
 ///

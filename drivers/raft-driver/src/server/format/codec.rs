@@ -47,7 +47,7 @@ const SNAPSHOT_DEPTH_MAX: usize = 1024;
 /// containers, which rmp-serde's limit does not. A stored value may be deeper.
 const NEW_COMMAND_DEPTH_MAX: usize = 2 * COMMAND_DEPTH_MAX;
 /// The longest snapshot that is searched for [`hidden`] fields. The search needs the bytes in
-/// memory, and about twenty times as much once the types have changed.
+/// memory. Once the types have changed, it also needs over 100 bytes for each stored field.
 const SEARCHED_BYTES_MAX: usize = 8 << 20;
 /// The name under which serde writes a `SocketAddr`.
 const SOCKET_ADDRESS: &str = "SocketAddr";
@@ -201,7 +201,7 @@ pub(crate) fn decode_command<T: Serialize + DeserializeOwned>(
 /// A byte string in that part may have been a `Vec<u8>` in the program that wrote it. In serde's
 /// buffer, a `Vec<u8>` refuses it, and a `String` of another variant accepts it. So unless the type
 /// would write as many byte strings there itself, the command is decoded again, with lists. The
-/// first result stands if that fails.
+/// first result stands if that fails, or if the second has real byte strings and so no `Vec<u8>`.
 #[inline(never)]
 fn check_untyped<T: Serialize + DeserializeOwned>(
     decoded: io::Result<T>,
@@ -220,6 +220,7 @@ fn check_untyped<T: Serialize + DeserializeOwned>(
     let (command, findings) = if stored > 0
         && !decoded.as_ref().is_ok_and(keeps_byte_strings)
         && let Ok(command) = decode_whole(bytes, &with_lists)
+        && (decoded.is_err() || !keeps_byte_strings(&command))
     {
         (command, &with_lists)
     } else {

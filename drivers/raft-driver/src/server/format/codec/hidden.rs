@@ -84,7 +84,8 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// The entries in an encoded value, each before those that it contains.
+    /// The entries with a text as their key in an encoded value, each before those that it
+    /// contains.
     fn entries(bytes: &'a [u8]) -> Option<Vec<Entry>> {
         let mut walk = Walk {
             bytes,
@@ -132,13 +133,15 @@ impl<'a> Walk<'a> {
         self.value()?;
         let middle = self.position();
         let has_data = self.value()?;
-        self.entries.push(Entry {
-            header,
-            count,
-            key: start..middle,
-            value: middle..self.position(),
-            has_data,
-        });
+        if is_text(slice(self.bytes, start..middle)) {
+            self.entries.push(Entry {
+                header,
+                count,
+                key: start..middle,
+                value: middle..self.position(),
+                has_data,
+            });
+        }
         Some(has_data)
     }
 }
@@ -172,10 +175,13 @@ pub(super) fn is_alike(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && (one == other || histogram(one) == histogram(other))
 }
 
+const fn is_text(bytes: &[u8]) -> bool {
+    matches!(bytes.first(), Some(0xa0..=0xbf | 0xd9..=0xdb))
+}
+
 fn text_in(bytes: &[u8]) -> Option<&str> {
     // rmp-serde would also take a byte string for text.
-    let is_text = matches!(bytes.first(), Some(0xa0..=0xbf | 0xd9..=0xdb));
-    is_text.then(|| rmp_serde::from_slice(bytes).ok())?
+    is_text(bytes).then(|| rmp_serde::from_slice(bytes).ok())?
 }
 
 /// A field with data or a variant in `stored` that the type `owner` ignores. `again` is the
@@ -200,16 +206,22 @@ pub(super) fn ignored(
         let Some(name) = text_in(key).filter(|_| entry.key.start >= cleared_until) else {
             continue;
         };
-        let is_tried = tries.get(name) == Some(&NAMESAKES_MAX);
-        if is_tried || kept_entries.contains_key(slice(stored, entry.whole())) {
+        if kept_entries.contains_key(slice(stored, entry.whole())) {
             continue;
         }
-        if kept_keys.get(key) < keys.get(key) {
+        let is_missing = kept_keys.get(key) < keys.get(key);
+        if is_missing {
+            // If the field is dropped on purpose, so is all that it contains.
+            cleared_until = entry.value.end;
+        }
+        if tries.get(name) == Some(&NAMESAKES_MAX) {
+            continue;
+        }
+
+        if is_missing {
             if is_same(entry.repeated(stored, 2)) && is_same(entry.repeated(stored, 0)) {
                 return Some(Field::new(owner, name));
             }
-            // If the field is dropped on purpose, so is all that it contains.
-            cleared_until = entry.value.end;
         } else if writer == Writer::Later && text_in(slice(stored, entry.value.clone())).is_some() {
             if is_same(entry.renamed(stored)) {
                 return Some(Field::variant(owner));

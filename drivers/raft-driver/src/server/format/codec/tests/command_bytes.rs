@@ -127,3 +127,18 @@ fn a_type_that_wants_a_byte_string_or_converts_it_still_gets_one() {
     let read: Converted = decode_command(&stored, Writer::NotLater).unwrap();
     assert_eq!(read, Converted::Text("text".into()));
 }
+
+/// Release 8 accepts such a command, and its members apply the text.
+#[test]
+fn a_byte_string_of_the_same_type_is_read_as_the_first_variant_that_fits() {
+    #[derive(PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Either {
+        Text(String),
+        Bytes(ByteString),
+    }
+
+    let stored = encoded(&Either::Bytes(c"text".into()));
+    let read: Either = decode_command(&stored, Writer::NotLater).unwrap();
+    assert_eq!(read, Either::Text("text".into()));
+}

@@ -413,3 +413,20 @@ fn a_snapshot_that_is_too_long_to_be_searched_is_read_whole() {
     let snapshot = SnapshotReader::from_bytes(0, encoded(&state));
     assert!(<(Value, String, u8) as Frozen>::read(snapshot).unwrap() == state);
 }
+
+#[test]
+fn a_field_that_is_dropped_on_purpose_may_have_fields_in_any_number_of_items() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        A {
+            #[serde(rename = "retired", default, skip_serializing)]
+            _retired: IgnoredAny,
+        },
+    }
+
+    let items = json!(vec![json!({"type": "A", "retired": {"a": "b"}}); 100]);
+    assert_eq!(hidden::<Vec<Tagged>>(&items, Writer::NotLater), None);
+    let snapshot = SnapshotReader::from_bytes(0, encoded(&items));
+    assert_eq!(ignored_in(<Vec<Tagged> as Frozen>::read(snapshot)), None);
+}
