@@ -113,8 +113,8 @@ impl fmt::Display for Ignored {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cure = match self.0.kind {
             FieldKind::Field(_) => {
-                "let it read that field, with `#[serde(alias)]` after a rename, or declare the \
-                 field as `serde::de::IgnoredAny` to drop it on purpose"
+                "let it read that field, keep the stored name with `#[serde(rename)]` after a \
+                 rename, or declare the field as `serde::de::IgnoredAny` to drop it on purpose"
             }
             FieldKind::Variant => {
                 "add that variant, or make it an `alias` of the `#[serde(other)]` one to drop it \

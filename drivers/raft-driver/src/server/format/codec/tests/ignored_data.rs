@@ -430,3 +430,10 @@ fn a_field_that_is_dropped_on_purpose_may_have_fields_in_any_number_of_items() {
     let snapshot = SnapshotReader::from_bytes(0, encoded(&items));
     assert_eq!(ignored_in(<Vec<Tagged> as Frozen>::read(snapshot)), None);
 }
+
+/// With `alias`, the program would write a name at which the other members stop.
+#[test]
+fn the_cure_for_a_renamed_field_keeps_the_stored_name() {
+    let text = ignores(Field::new("Item", "note")).to_string();
+    assert!(text.contains("`#[serde(rename)]`") && !text.contains("alias"));
+}
