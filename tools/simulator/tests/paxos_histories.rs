@@ -3,7 +3,7 @@
 
 use proof_kit::linear::{Verdict, search, text};
 use proof_kit::storm::Options;
-use proof_kit::{Court, Fault, Hazard, Word, hazard};
+use proof_kit::{Court, Fault, Hazard, Seeds, Word, hazard};
 use simulator::paxos::PROTOCOLS;
 use simulator::paxos::hazards::MACHINES;
 
@@ -21,6 +21,17 @@ fn sound_members_are_not_accused_and_all_that_can_happen_does() {
         let amiss = protocol.amiss(&seen);
         assert!(amiss.is_empty(), "{}: {amiss:?}", protocol.name);
     }
+}
+
+/// In this episode, a Byzantine peer sends a state with 3 slots whose stop is at slot 6.
+#[test]
+fn a_member_ignores_a_copied_state_that_lacks_its_own_stop() {
+    let log = PROTOCOLS.iter().find(|it| it.name == "log").unwrap();
+    let seeds = Seeds {
+        first: 20_000_102,
+        ..Seeds::first(1)
+    };
+    (log.work)(&Word::Hostile(seeds)).unwrap();
 }
 
 #[slow]

@@ -236,10 +236,7 @@ impl<M: Mode> Log<M> {
         let (epoch, frame) = match packet {
             [ASK] => return self.offer(from, out),
             [COPY, state @ ..] => {
-                // Slots go on from one epoch to the next, so a copy with fewer of them is forged.
-                let is_later =
-                    |it: &State| it.order() > self.state.order() && it.slot >= self.state.slot;
-                let state = read(state).filter(is_later);
+                let state = read(state).filter(|copy: &State| copy.can_follow(&self.state));
                 if let Some(state) = state.filter(|_| self.saving.is_none()) {
                     self.store(state, out);
                 }

@@ -43,6 +43,13 @@ impl State {
         (self.epoch, self.slot)
     }
 
+    /// Whether this is a later state than `own`, and no obvious forgery. Slots go on from one epoch
+    /// to the next, and a state contains the stop that has begun its epoch.
+    pub(super) fn can_follow(&self, own: &Self) -> bool {
+        let has_its_stop = self.stop.is_none_or(|stop| stop < self.slot);
+        self.order() > own.order() && self.slot >= own.slot && has_its_stop
+    }
+
     pub(super) fn value(&self, key: u32) -> u32 {
         self.values.get(&key).copied().unwrap_or(0)
     }
