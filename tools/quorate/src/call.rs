@@ -7,7 +7,7 @@ use std::mem::ManuallyDrop;
 use std::time::UNIX_EPOCH;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use raft_driver::server::socket::{Connection, Operation, Reply};
+use raft_driver::server::socket::{Connection, Reply};
 use serde_json::Value;
 
 use crate::arguments::{Arguments, Command};
@@ -53,22 +53,16 @@ impl Progress {
 /// Makes the call of the command line.
 pub(crate) fn make(arguments: &Arguments, progress: &Progress) -> Result<(), Exit> {
     let directory = &arguments.directory;
-    let request = arguments.request()?;
-    let opened = Connection::open(directory, &request);
+    let opened = Connection::open(directory, &arguments.request()?);
     let mut node = opened.map_err(|error| Exit::unreached(directory, &error))?;
     let mut files = None::<Files>;
-    let mut confirmation = confirmation(&request.operation);
     loop {
         let printed = match node.receive().map_err(lost)? {
             Reply::Progress(text) => {
                 progress.show(&text);
                 Ok(())
             }
-            Reply::Line(line) => {
-                // A host says itself how many groups it has written.
-                confirmation = None;
-                progress.print(&[line])
-            }
+            Reply::Line(line) => progress.print(&[line]),
             Reply::Value => {
                 let value = node.receive().map_err(lost)?;
                 progress.print(&render(&arguments.command, &value))
@@ -83,10 +77,6 @@ pub(crate) fn make(arguments: &Arguments, progress: &Progress) -> Result<(), Exi
             }
             Reply::End(result) => {
                 result?;
-                if let Some(line) = confirmation {
-                    // The backup is complete, so a closed output must not fail the call.
-                    let _ = progress.print(&[line]);
-                }
                 return files.map_or(Ok(()), Files::finish).map_err(incomplete);
             }
         };
@@ -101,15 +91,6 @@ pub(crate) fn make(arguments: &Arguments, progress: &Progress) -> Result<(), Exi
             Err(error) => return Err(Exit::Refused(format!("cannot print the result: {error}"))),
         }
     }
-}
-
-/// The line that reports the success of a call. A streamed backup has none, because the standard
-/// output holds the backup.
-fn confirmation(operation: &Operation) -> Option<String> {
-    let Operation::Backup(Some(path)) = operation else {
-        return None;
-    };
-    Some(format!("wrote the backup {}", path.display()))
 }
 
 fn lost(error: io::Error) -> Exit {

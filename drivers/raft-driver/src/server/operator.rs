@@ -42,7 +42,10 @@ impl Answer for Node {
                 let back_up = |path: &Path| node.backup(path);
                 return self.outbox.send_file(&back_up, client);
             }
-            Operation::Backup(Some(path)) => node.backup(path),
+            Operation::Backup(Some(path)) => {
+                client.wait(node.backup(&path), &|| progress(node, None))??;
+                return Ok(client.line(format!("wrote the backup {}", path.display()))?);
+            }
             Operation::OkToStop { id, allows_outage } => {
                 let id = id.unwrap_or_else(|| node.status().id.value());
                 node.ok_to_stop(id, small_groups(allows_outage))
