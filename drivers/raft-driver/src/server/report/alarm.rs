@@ -125,10 +125,11 @@ impl fmt::Display for Alarm {
             ),
             Alarm::StatesDiffer => f.write_str(
                 "the members' states have different digests, and different values may still be \
-                 served; see `Status::verification`, and look for an `apply` that is not \
-                 deterministic, or that has changed without asking `Context::version` (after \
-                 `verify`, the order of a `HashSet` is enough); remove the cause, then call \
-                 `snapshot` at the good members and replace the others, or restore a backup",
+                 served; see `Status::verification`, and look for a renamed field of the state, or \
+                 an `apply` that is not deterministic or has changed without asking \
+                 `Context::version` (after `verify`, the order of a `HashSet` is enough); remove \
+                 the cause, then call `snapshot` at the good members and replace the others, or \
+                 restore a backup",
             ),
             Alarm::WindowTooSmall(node) => write!(
                 f,
