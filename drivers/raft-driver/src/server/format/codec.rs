@@ -210,17 +210,22 @@ fn check_untyped<T: Serialize + DeserializeOwned>(
     findings: &Findings,
 ) -> io::Result<T> {
     let stored = findings.untyped_bytes.get();
-    let keeps_byte_strings = |command: &T| {
-        let (mut again, kept) = (Vec::with_capacity(bytes.len()), Findings::default());
-        write_command(command, BytesMode::Normal, &mut again).is_ok()
-            && (again == bytes
-                || decode_into::<T>(&again, &kept).is_ok() && kept.untyped_bytes.get() >= stored)
+    let plain = |command: &T| encode_again(command, BytesMode::Normal, bytes.len());
+    let again = decoded.as_ref().ok().filter(|_| stored > 0).and_then(plain);
+    // A type that writes the same bytes again has neither changed nor ignored any of them.
+    if again.as_ref().is_some_and(|it| hidden::is_alike(bytes, it)) {
+        return decoded;
+    }
+
+    let keeps_byte_strings = |again: Vec<u8>| {
+        let kept = Findings::default();
+        decode_into::<T>(&again, &kept).is_ok() && kept.untyped_bytes.get() >= stored
     };
     let with_lists = Findings::with_lists();
     let (command, findings) = if stored > 0
-        && !decoded.as_ref().is_ok_and(keeps_byte_strings)
+        && !again.is_some_and(keeps_byte_strings)
         && let Ok(command) = decode_whole(bytes, &with_lists)
-        && (decoded.is_err() || !keeps_byte_strings(&command))
+        && (decoded.is_err() || !plain(&command).is_some_and(keeps_byte_strings))
     {
         (command, &with_lists)
     } else {
@@ -240,11 +245,7 @@ fn check_hidden<T: Serialize + DeserializeOwned>(
     writer: Writer,
     findings: &Findings,
 ) -> io::Result<()> {
-    let encoded = |command: &T, mode| {
-        let mut again = Vec::with_capacity(bytes.len());
-        write_command(command, mode, &mut again).ok()?;
-        Some(again)
-    };
+    let encoded = |command: &T, mode| encode_again(command, mode, bytes.len());
     // The search is slow, and most commands give the same bytes again in one of their encodings.
     let is_alike = |again: &Vec<u8>| hidden::is_alike(bytes, again);
     if encoded(command, BytesMode::ForceIterables).is_some_and(|again| is_alike(&again)) {
@@ -261,6 +262,13 @@ fn check_hidden<T: Serialize + DeserializeOwned>(
     };
     let field = hidden::ignored(any::type_name::<T>(), (bytes, &again), writer, &recode);
     field.map_or(Ok(()), |field| Err(ignores(field)))
+}
+
+/// Encodes a command that was decoded from `length` bytes.
+fn encode_again(command: &impl Serialize, mode: BytesMode, length: usize) -> Option<Vec<u8>> {
+    let mut again = Vec::with_capacity(length);
+    write_command(command, mode, &mut again).ok()?;
+    Some(again)
 }
 
 #[inline]

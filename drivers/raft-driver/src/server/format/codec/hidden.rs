@@ -19,8 +19,9 @@ use super::skipped::Skipped;
 use crate::server::prelude::*;
 
 /// No more suspects than this are tried in one value, because each try decodes all of it.
-const SUSPECTS_MAX: usize = 64;
-/// The same limit for one name, so that an alias in a long list does not use up all tries.
+const SUSPECTS_MAX: usize = 128;
+/// The second half of those tries is kept for names with fewer tries than this. So an alias in a
+/// long list does not use up all of them.
 const NAMESAKES_MAX: usize = 8;
 
 /// Decodes a value, and encodes it again. It returns `None` if either fails.
@@ -214,7 +215,7 @@ pub(super) fn ignored(
             // If the field is dropped on purpose, so is all that it contains.
             cleared_until = entry.value.end;
         }
-        if tries.get(name) == Some(&NAMESAKES_MAX) {
+        if suspects >= SUSPECTS_MAX / 2 && tries.get(name) >= Some(&NAMESAKES_MAX) {
             continue;
         }
 

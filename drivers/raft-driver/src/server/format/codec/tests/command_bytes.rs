@@ -1,5 +1,7 @@
 //! The bytes of a command are a byte string, where that is safe.
 
+use std::cell::Cell;
+
 use super::*;
 
 /// Encodes a command behind a header. It must be read back as the same value, also by rmp-serde
@@ -126,6 +128,31 @@ fn a_type_that_wants_a_byte_string_or_converts_it_still_gets_one() {
     assert_eq!(read, command);
     let read: Converted = decode_command(&stored, Writer::NotLater).unwrap();
     assert_eq!(read, Converted::Text("text".into()));
+}
+
+#[test]
+fn a_tagged_command_with_a_byte_string_is_checked_with_one_encoding() {
+    std::thread_local!(static ENCODINGS: Cell<usize> = const { Cell::new(0) });
+
+    fn counted<S: serde::Serializer>(id: &ByteString, into: S) -> Result<S::Ok, S::Error> {
+        ENCODINGS.set(ENCODINGS.get() + 1);
+        id.serialize(into)
+    }
+
+    #[derive(PartialEq, Debug, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Delete {
+            #[serde(serialize_with = "counted")]
+            id: ByteString,
+        },
+    }
+
+    let command = Tagged::Delete { id: c"id".into() };
+    let stored = command_bytes(&command);
+    ENCODINGS.set(0);
+    let read: Tagged = decode_command(&stored, Writer::NotLater).unwrap();
+    assert_eq!((read, ENCODINGS.get()), (command, 1));
 }
 
 /// Release 8 accepts such a command, and its members apply the text.

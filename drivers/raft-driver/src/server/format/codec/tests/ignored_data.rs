@@ -382,6 +382,7 @@ enum Item {
         kept: u8,
         renamed: Option<u8>,
     },
+    B {},
 }
 
 /// What a list of items ignores in a snapshot.
@@ -405,6 +406,15 @@ fn a_hidden_field_is_found_behind_many_uses_of_an_alias() {
     assert_eq!(hidden_in_snapshot(&items), None);
     items.push(json!({"type": "A", "earlier": 1, "old": 1}));
     assert_eq!(hidden_in_snapshot(&items).unwrap(), "the field `old`");
+}
+
+#[test]
+fn a_hidden_field_is_found_behind_an_alias_of_the_same_name() {
+    let mut items = vec![json!({"type": "A", "earlier": 1}); 63];
+    items.push(json!({"type": "B", "earlier": 1}));
+    let found = hidden::<Vec<Item>>(&json!(items), Writer::NotLater);
+    assert_eq!(found.unwrap(), "the field `earlier`");
+    assert_eq!(hidden_in_snapshot(&items).unwrap(), "the field `earlier`");
 }
 
 #[test]
