@@ -156,7 +156,7 @@ impl<const N: usize> Admission<N> {
         };
 
         if let Some(raft) = machine.raft() {
-            // Only an uncompacted log without commands can belong to an unfinished bootstrap.
+            // A bootstrap has no commands. A snapshot may hold some, so it counts as one.
             let first = raft.base().index.value() + 1;
             let last = raft.last().index.value();
             let has_commands = raft.base().index > LogIndex::ZERO

@@ -170,8 +170,8 @@ impl<'a> Settings<'a> {
     /// that version, and the node stops with [`Error::NoDowngrade`] if it cannot convert its state
     /// to that version.
     ///
-    /// A group that is created during the trial of a higher version sends no first snapshot, so
-    /// its initial members need the same default state.
+    /// If the lowest seed creates a group during the trial of a higher version, it sends no first
+    /// snapshot. The initial members then need the same default state.
     pub const fn on_trial(mut self, previous_version: u8) -> Self {
         self.trial = Maybe::Some(previous_version);
         self
