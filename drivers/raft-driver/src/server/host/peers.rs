@@ -50,6 +50,7 @@ pub(super) struct Heartbeat {
 #[derive(Default)]
 struct Peer {
     last_heard: Instant,
+    last_heartbeat: Instant,
     is_up: bool,
     /// Whether it hears this host too.
     hears_this_host: bool,
@@ -134,9 +135,11 @@ impl Peers {
         self.peers.get(&host).filter(|peer| peer.is_up)?.empty_disk
     }
 
-    /// The directory id in a host's last heartbeat.
-    pub(super) fn disk(&self, host: NodeId) -> Option<u64> {
-        self.peers.get(&host)?.disk
+    /// The directory id in a host's last heartbeat, if that has arrived after `time`. Other packets
+    /// do not renew it, because they may be from a new process with another directory.
+    pub(super) fn disk_after(&self, host: NodeId, time: Instant) -> Option<u64> {
+        let peer = self.peers.get(&host)?;
+        peer.disk.filter(|_| peer.last_heartbeat > time)
     }
 
     /// When a host was last heard, or else the start of this one.
@@ -171,7 +174,8 @@ impl Peers {
         now.saturating_since(peer.last_heard) < self.timeout.saturating_mul(4)
     }
 
-    /// Records a heartbeat from `host`, whose cluster is `cluster` if it has one.
+    /// Records a heartbeat from `host`, whose cluster is `cluster` if it has one. Call `note_heard`
+    /// first.
     pub(super) fn handle_heartbeat(
         &mut self,
         host: NodeId,
@@ -187,6 +191,7 @@ impl Peers {
         let has_restarted = mem::replace(&mut peer.start, heartbeat.start) != heartbeat.start;
         let missed = heartbeat.stops.saturating_sub(peer.stops);
         peer.stops = heartbeat.stops;
+        peer.last_heartbeat = peer.last_heard;
         peer.disk = Some(heartbeat.disk);
         peer.hears_this_host = heartbeat.echo == self.start;
         peer.is_unfit = heartbeat.is_unfit;

@@ -140,14 +140,18 @@ impl Node {
         Ok(())
     }
 
+    fn proof_time(&self, addition: &Addition) -> Instant {
+        let election_timeout = self.setup.settings.election_timeout_min;
+        proof_time(addition.began, election_timeout.into())
+    }
+
     /// Whether the host of a call has answered since the call began.
     fn presence(&self, addition: &Addition) -> Presence {
         let settings = &self.setup.settings;
         let heard = self.peers.last_heard(addition.host);
-        let proof_time = proof_time(addition.began, settings.election_timeout_min.into());
         let silence_max = Duration::from(settings.election_timeout_max).saturating_mul(2);
 
-        if addition.host == self.setup.id || heard > proof_time {
+        if addition.host == self.setup.id || heard > self.proof_time(addition) {
             Presence::Answers
         } else if self.now.saturating_since(heard) < silence_max {
             Presence::Unknown
@@ -164,11 +168,11 @@ impl Node {
         };
         let listed = catalog.hosts.get(&host.value()).and_then(|it| it.disk);
         let own = (host == self.setup.id).then_some(self.view.disk);
+        let running = own.or(self.peers.disk_after(host, self.proof_time(addition)));
         let mut slots = catalog.groups.values().flat_map(|group| &group.slots);
 
-        matches!(self.presence(addition), Presence::Answers)
+        listed.is_some_and(|disk| running == Some(disk))
             && !addresses::announces_another(host, &addition.address, link)
-            && listed.is_some_and(|disk| own.or(self.peers.disk(host)) == Some(disk))
             && !slots.any(|slot| slot.host == host.value() && slot.is_new)
     }
 

@@ -22,6 +22,18 @@ fn beat(from: &Peers, to: &mut Peers, cluster: Option<u64>) -> bool {
 }
 
 #[test]
+fn only_a_heartbeat_shows_with_which_directory_a_host_runs() {
+    let (mut first, second) = pair();
+    let [began, later] = [1, 2].map(Instant::from_micros);
+    beat(&second, &mut first, Some(7));
+    first.note_heard(later, SECOND);
+    assert_eq!(first.disk_after(SECOND, began), None);
+
+    first.handle_heartbeat(SECOND, None, &second.heartbeat(FIRST, DISK + 1, 0));
+    assert_eq!(first.disk_after(SECOND, began), Some(DISK + 1));
+}
+
+#[test]
 fn only_an_echo_shows_that_a_host_is_in_reach_or_empty() {
     let (mut first, mut second) = pair();
     assert!(first.is_in_reach(FIRST) && first.reads_plans(FIRST) && !first.is_down(FIRST));
