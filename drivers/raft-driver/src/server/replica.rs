@@ -368,13 +368,14 @@ impl Replica {
         let Some(raft) = self.machine.raft() else {
             return Ok(());
         };
-        let has_applied = |node, address: &str, index: LogIndex| match self.env.summary(node) {
+        let has_applied = |node, index: LogIndex, after| match self.env.summary(node) {
             _ if node == raft.node() => self.applying.applied >= index,
             // It sends no summary to this node, which therefore refuses to add it again.
             _ if fellows.contains(&node) => true,
-            _ if additions::addresses::announces_another(node, address, link) => false,
+            _ if self.env.peers.last_heard(node) <= Some(after) => false,
             summary => summary.is_some_and(|summary| summary.applied >= index.value()),
         };
+        self.membership.note_addresses(&self.env, link);
         self.membership.answer_callers(raft, has_applied);
         let transfers = &mut self.membership.transfers;
         transfers.review(&self.env, raft, &mut self.proposals);

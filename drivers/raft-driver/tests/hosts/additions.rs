@@ -51,6 +51,26 @@ fn a_known_host_gets_another_address_only_if_it_is_silent_and_its_data_arrives_t
 
 #[slow]
 #[test]
+fn a_host_that_returns_during_the_call_does_not_pass_for_the_new_one() {
+    let (root, all) = (tempfile::tempdir().unwrap(), addresses(4));
+    let [first, _second, third] = three(root.path(), &all);
+    drop(third);
+    let address = &all[3].1;
+    let call = first.add_host(3, address);
+    wait_for(|| (first.status().hosts[2].address == *address).then_some(()));
+
+    let old = builder(root.path(), 3).listen(&all[2].1).start().unwrap();
+    wait_for(|| first.status().hosts[2].is_up.then_some(()));
+    drop(old);
+
+    let new = builder(&root.path().join("new"), 3).listen(address);
+    let new = new.start().unwrap();
+    call.wait().unwrap();
+    assert!(new.group::<Ledger>("a").unwrap().status().applied_index > 0);
+}
+
+#[slow]
+#[test]
 fn a_new_id_at_the_address_of_a_host_is_not_added_and_creates_no_cluster() {
     let (root, all) = (tempfile::tempdir().unwrap(), addresses(3));
     let [first, _second, third] = three(root.path(), &all);

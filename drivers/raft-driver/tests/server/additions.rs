@@ -1,6 +1,7 @@
 //! An operator's mistakes with the ids and addresses of members.
 
 use std::fs;
+use std::time::Duration;
 
 use raft_driver::NodeId;
 use raft_driver::server::{Alarm, Builder, Error, Handle, Refusal, Status, Stop};
@@ -72,6 +73,26 @@ fn a_silent_member_is_added_elsewhere_only_once_the_node_there_has_the_data() {
     let new = start_at(&cluster.site, 9, 3);
     cluster[1].add(3, &address).wait().unwrap();
     assert_eq!(new.read_local(|it| it.lines().len()).wait(), Ok(2));
+}
+
+#[test]
+fn a_member_that_returns_during_the_call_does_not_pass_for_the_new_one() {
+    let mut cluster = Cluster::tcp(3);
+    push(&cluster[1], 1..=2);
+    cluster.stop(3);
+    let address = cluster.site.address(9).to_owned();
+    let patient = cluster[1].with_timeout(Duration::from_secs(120));
+    let call = patient.add(3, &address);
+    status_when(&patient, |it| addresses(it)[2].as_ref() == Some(&address));
+
+    cluster.start(3);
+    push(&cluster[3], 3..=3);
+    status_when(&patient, |it| it.members[2].is_ready == Some(true));
+    cluster.stop(3);
+
+    let new = start_at(&cluster.site, 9, 3);
+    call.wait().unwrap();
+    assert_eq!(new.read_local(|it| it.lines().len()).wait(), Ok(3));
 }
 
 #[test]

@@ -44,7 +44,7 @@ struct Addition {
 
 /// Whether a member has answered since a call `began`, going by the status summaries.
 fn presence(env: &Env, raft: &Machine, node: NodeId, began: Instant) -> Presence {
-    let heard = env.peers.received.get(&node).map(|(_, at)| *at);
+    let heard = env.peers.last_heard(node);
     let of_leader = raft.leader().and_then(|leader| env.summary(leader));
     let leader_hears_it =
         of_leader.is_some_and(|summary| summary.unheard & bit_of(raft, node) == 0);

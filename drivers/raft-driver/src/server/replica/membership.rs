@@ -14,6 +14,7 @@ use quorum::NodeId;
 use raft_core::error::{ChangeError, ReconfigureError};
 use raft_core::{Change as Step, Entry, EntryId, Identity, LogIndex, Seat, Standing, Term};
 
+use super::additions::addresses::{announces_another, proof_time};
 use super::env::Env;
 use super::leadership::{Request, Transfers};
 use super::proposals::{Proposal, Proposals};
@@ -46,6 +47,8 @@ struct Awaited {
     /// Whether it adds a node that was on the list. The configuration may then have that node as a
     /// process that is gone.
     was_listed: bool,
+    /// Until this time, that node's summaries may be from a process at another address.
+    elsewhere_until: Instant,
     reply: Reply,
 }
 
@@ -236,6 +239,7 @@ impl Membership {
                 change,
                 entry: entry.id,
                 was_listed,
+                elsewhere_until: Instant::ZERO,
                 reply,
             }),
             Ok(()) => {}
@@ -474,19 +478,31 @@ impl Membership {
         }
     }
 
+    /// Notes the nodes that are being added at one address, and have last announced another.
+    pub(super) fn note_addresses(&mut self, env: &Env, link: &dyn Link) {
+        for awaited in &mut self.awaited {
+            if let Change::Add(id, listing) = &awaited.change
+                && announces_another(NodeId::new(*id), &listing.address, link)
+            {
+                awaited.elsewhere_until = proof_time(env.now, env.election_min);
+            }
+        }
+    }
+
     /// Ends the calls whose change has been carried out, or has become impossible.
-    /// `has_applied` says whether a member at an address has applied the log up to an index.
+    /// `has_applied` says whether a member has reported an applied index after a time.
     pub(super) fn answer_callers(
         &mut self,
         raft: &Machine,
-        has_applied: impl Fn(NodeId, &str, LogIndex) -> bool,
+        has_applied: impl Fn(NodeId, LogIndex, Instant) -> bool,
     ) {
         let roster = &self.roster;
         let is_removed = self.is_removed;
         self.awaited.retain(|awaited| {
             let (change, entry, reply) = (&awaited.change, awaited.entry, &awaited.reply);
-            let lacks_data = |id: &u64, address| {
-                awaited.was_listed && !has_applied(NodeId::new(*id), address, entry.index)
+            let lacks_data = |id: &u64| {
+                awaited.was_listed
+                    && !has_applied(NodeId::new(*id), entry.index, awaited.elsewhere_until)
             };
             let standing = |id: &u64| raft.member(NodeId::new(*id)).map(|member| member.standing);
             let is_done = match change {
@@ -501,7 +517,7 @@ impl Membership {
                 Change::Remove(id) if is_removed && *id == raft.node().value() => true,
                 _ if !is_settled(raft) => false,
                 Change::Begin(_) | Change::Place(..) | Change::Transfer(_) => true,
-                Change::Add(id, listing) if lacks_data(id, &listing.address) => false,
+                Change::Add(id, _) if lacks_data(id) => false,
                 Change::Add(id, listing) if !listing.is_voter => standing(id).is_some(),
                 Change::Add(id, _) | Change::Promote(id) => standing(id) == Some(Standing::Voter),
                 Change::Demote(id) => {

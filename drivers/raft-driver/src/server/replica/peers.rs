@@ -97,6 +97,11 @@ impl Peers {
     pub(super) fn latest(&self, node: NodeId) -> Option<&Summary> {
         self.received.get(&node).map(|(summary, _)| summary)
     }
+
+    /// When that summary has arrived.
+    pub(super) fn last_heard(&self, node: NodeId) -> Option<Instant> {
+        self.received.get(&node).map(|(_, at)| *at)
+    }
 }
 
 impl Env {

@@ -31,7 +31,8 @@ struct Addition {
     host: NodeId,
     address: String,
     reply: Reply,
-    /// When the call began, on the groups' clock.
+    /// When the call began, on the groups' clock. Once it is proposed, this moves on for as long as
+    /// the host announces another address, because its heartbeats are then from there.
     began: Instant,
     /// When it ends, in real time.
     deadline: Instant,
@@ -104,13 +105,19 @@ impl Node {
             }
         }
 
+        if addition.is_proposed
+            && addresses::announces_another(addition.host, &addition.address, link)
+        {
+            addition.began = self.now;
+        }
+
         if addition.request.is_some() {
             return Ok(());
         }
         if !addition.is_proposed {
             return self.check_addition(addition, link);
         }
-        if !addition.was_known || self.has_its_data(addition, link) {
+        if !addition.was_known || self.has_its_data(addition) {
             answer(&addition.reply, ());
         }
         Ok(())
@@ -162,7 +169,7 @@ impl Node {
 
     /// Whether the host of a call runs with the directory that the catalog has for it, and all
     /// members in that directory have caught up.
-    fn has_its_data(&self, addition: &Addition, link: &dyn Link) -> bool {
+    fn has_its_data(&self, addition: &Addition) -> bool {
         let (host, Some(catalog)) = (addition.host, &self.view.catalog) else {
             return false;
         };
@@ -172,7 +179,6 @@ impl Node {
         let mut slots = catalog.groups.values().flat_map(|group| &group.slots);
 
         listed.is_some_and(|disk| running == Some(disk))
-            && !addresses::announces_another(host, &addition.address, link)
             && !slots.any(|slot| slot.host == host.value() && slot.is_new)
     }
 
