@@ -151,13 +151,7 @@ fn mdbook(context: &Context) -> Result<PathBuf> {
     let program = home.join("bin/mdbook");
     if !program.exists() {
         if !tools::found("micromamba") {
-            let mut install = context.cargo(&["install", "mdbook", "--debug", "--locked"]);
-            context.run(
-                install
-                    .args(["--version", MDBOOK_VERSION, "--root"])
-                    .arg(&home),
-            )?;
-            return Ok(program);
+            return crate::install::compiled(context, "mdbook", MDBOOK_VERSION);
         }
         let package = format!("mdbook={MDBOOK_VERSION}");
         crate::install::conda(&home, &[package], "cargo install mdbook --locked")?;

@@ -15,7 +15,8 @@ use crate::tools::{self, Context};
 use crate::unit::{self, Tiers};
 use crate::{install, source, style, workspace};
 
-const CARGO_LLVM_COV: &str = "cargo-llvm-cov=0.8.5";
+/// conda-forge has only 0.8.5, which does not find the test programs in today's build folders.
+const VERSION: &str = "0.9.4";
 
 /// For each line of a file that has code, counted from 1, whether it ran.
 type Lines = BTreeMap<usize, bool>;
@@ -54,7 +55,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 
 /// Runs the tests, and returns their coverage in LCOV's format.
 fn measure(context: &Context, home: &Path) -> Result<String> {
-    let program = install::pinned(&context.target, CARGO_LLVM_COV, "cargo-llvm-cov")?;
+    let program = install::compiled(context, "cargo-llvm-cov", VERSION)?;
     // The format of profiles changes with LLVM, so only the compiler's own tools can read them.
     context.run(Command::new("rustup").args(["component", "add", "llvm-tools"]))?;
     let tool = |words: &[&str]| {

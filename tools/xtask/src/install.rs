@@ -1,5 +1,5 @@
-//! Installs pinned Python, Node and conda-forge packages below the build output, once for each
-//! list of versions.
+//! Installs pinned Python, Node, Rust and conda-forge packages below the build output, once for
+//! each list of versions.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -95,6 +95,18 @@ pub(crate) fn pinned(home: &Path, package: &str, name: &str) -> Result<PathBuf> 
     if !program.exists() {
         let alternative = format!("put that program at {}", program.display());
         conda(&prefix, &[package.into()], &alternative)?;
+    }
+    Ok(program)
+}
+
+/// The program of a crate, which is compiled once, without optimisation.
+pub(crate) fn compiled(context: &Context, name: &str, version: &str) -> Result<PathBuf> {
+    let prefix = context.target.join(format!("{name}-{version}"));
+    let program = prefix.join("bin").join(name);
+    if !program.exists() {
+        println!("   installing {name} {version}");
+        let mut cargo = context.cargo(&["install", name, "--debug", "--locked"]);
+        context.run(cargo.args(["--version", version, "--root"]).arg(&prefix))?;
     }
     Ok(program)
 }
