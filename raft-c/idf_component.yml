@@ -1,4 +1,4 @@
-version: "0.9.0"
+version: "0.10.0"
 description: Raft for firmware, with storage, encryption and rejoining
 license: MIT OR Apache-2.0
 dependencies:

@@ -59,7 +59,7 @@ pub use tokio;
 
 /// The number of this release of Quorate. A node announces it in each
 /// [greeting](peer::Greeting::release).
-pub const RELEASE: u16 = 9;
+pub const RELEASE: u16 = 10;
 
 /// A nonzero random number from the operating system's generator, for incarnations and ids.
 /// On WebAssembly it comes from the keys of `std`'s hasher, which are fixed in a browser.

@@ -15,7 +15,7 @@ use crate::tools::{self, Context, Scratch, skip};
 use crate::unit::{self, Tiers};
 
 /// The released commits, oldest first. What they stored stays readable.
-pub(crate) const RELEASES: [&str; 8] = [
+pub(crate) const RELEASES: [&str; 9] = [
     "8e32618ed5f25337aef5d506e95139556def59f9",
     "a278bbd834889ee61be642079a4a2274688bf5b7",
     "14c6d6c0dc4a0050b42ebaa0145f41033435c5b4",
@@ -24,6 +24,7 @@ pub(crate) const RELEASES: [&str; 8] = [
     "e981e4a6f37f234f9e214030c13ca27da2419dc9",
     "5d6e4bcf04699e4c41d727eb2ed7ee8002fc0a19",
     "136c812d08d7354b046149e892d183f1b3e1f236",
+    "86c3461953d67bbd81d278b0467757b083f32a01",
 ];
 /// The number of the previous release. Releases are numbered from 1.
 const PREVIOUS: usize = RELEASES.len();
