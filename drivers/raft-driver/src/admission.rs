@@ -31,6 +31,7 @@ mod exchange;
 mod founders;
 mod leader;
 mod machine;
+mod origin;
 mod retry;
 
 use clocks::{Duration, Instant};
@@ -40,7 +41,6 @@ use quorum::NodeId;
 use raft_core::GroupId;
 use raft_core::{EntryKind, LogIndex, Standing};
 
-use crate::Origin;
 use crate::disk::low_half;
 use crate::message::DriverMessage;
 use crate::protocol::Protocol;
@@ -48,6 +48,7 @@ use crate::state::fnv1a;
 pub(crate) use founders::Founders;
 pub(crate) use leader::admit;
 pub(crate) use machine::{Holder, Machine};
+pub use origin::Origin;
 #[cfg(feature = "runner")]
 pub(crate) use retry::Backoff;
 use retry::Retry;

@@ -270,7 +270,7 @@ impl<'a> DriverMessage<'a> {
 
     /// Like `write`, but `out` grows, so a command or a frame may have any length.
     #[cfg(feature = "std")]
-    pub(crate) fn write_to(&self, out: &mut std::vec::Vec<u8>) {
+    pub(crate) fn write_to(&self, out: &mut Vec<u8>) {
         // Detach the payload, so that the rest fits into a buffer of fixed size.
         let mut header = *self;
         let payload = match &mut header {
@@ -376,7 +376,7 @@ mod tests {
             let mut written = heapless::Vec::<_, BYTES_MAX>::new();
             assert_eq!(message.write(&mut written), Some(()));
             assert_eq!(written, bytes);
-            let mut appended = std::vec![99];
+            let mut appended = vec![99];
             message.write_to(&mut appended);
             assert_eq!(appended.split_first(), Some((&99, bytes)));
             assert_eq!(DriverMessage::read(bytes), Some(message));

@@ -113,7 +113,7 @@ pub struct Source<'a> {
     #[cfg(not(feature = "std"))]
     chunk: [u8; READ_BYTES],
     #[cfg(feature = "std")]
-    chunk: std::vec::Vec<u8>,
+    chunk: Vec<u8>,
     from: usize,
     to: usize,
     read: &'a mut dyn FnMut(&mut [u8]) -> bool,
@@ -128,7 +128,7 @@ impl<'a> Source<'a> {
             #[cfg(not(feature = "std"))]
             chunk: [0; READ_BYTES],
             #[cfg(feature = "std")]
-            chunk: std::vec::Vec::new(),
+            chunk: Vec::new(),
             from: 0,
             to: 0,
             read,

@@ -66,4 +66,4 @@ pub use node_io::testing::{Fault, SimulatedDirectory};
 pub use recording::{record, replay, replay_by};
 
 /// A cluster in one thread. See [`ClusterOf`] for its methods.
-pub type Cluster<S> = ClusterOf<S, crate::Machine>;
+pub type Cluster<S> = ClusterOf<S, crate::protocol::Machine>;

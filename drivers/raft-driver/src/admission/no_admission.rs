@@ -5,15 +5,16 @@
 //! builds.
 
 mod machine;
+mod origin;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::{ChangeError, RestoreError};
 use raft_core::{Identity, LogIndex};
 
-use crate::Origin;
 use crate::message::DriverMessage;
 pub(crate) use machine::Machine;
+pub use origin::Origin;
 
 /// Stands in for the progress of bootstrapping or joining. It sends nothing, and sets no timer.
 #[derive(Clone, Debug)]

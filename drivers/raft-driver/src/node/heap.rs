@@ -3,9 +3,6 @@
 //! Without `std` these types are empty, so firmware spends no RAM on them: frames are built on the
 //! stack, and a received snapshot is loaded twice, once to check it and once to use it.
 
-#[cfg(feature = "std")]
-use std::{boxed::Box, vec, vec::Vec};
-
 use raft_core::Snapshot;
 
 use super::snapshot::load;

@@ -13,9 +13,10 @@ use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
 use super::forward::send;
 use super::serve::Frames;
-use super::{Forward, Loaded, Node, Origin, Out, sizes, with_driver_settings};
+use super::{Forward, Loaded, Node, Origin, Out, with_driver_settings};
 use crate::admission::{Admission, Backoff, Machine, newcomer};
 use crate::disk::low_half;
+use crate::protocol::sizes;
 use crate::{Disk, Failure, Place, State};
 
 impl<'w, S, D, C, W, const N: usize, const F: usize> Node<S, D, C, &'w mut [u8], W, N, F>

@@ -11,12 +11,11 @@ use quorum::NodeId;
 use raft_core::ConfigBuilder;
 use raft_core::error::RestoreError;
 
-use super::{
-    Buffer, Forward, Loaded, Node, Origin, SnapshotState, sizes, snapshot, with_driver_settings,
-};
+use super::{Buffer, Forward, Loaded, Node, Origin, SnapshotState, snapshot, with_driver_settings};
 use crate::admission::{Admission, Blanks, Founders, Machine};
 use crate::clients::{Clients, Place};
 use crate::disk::low_half;
+use crate::protocol::sizes;
 use crate::protocol::{Replay, Start};
 use crate::state::fnv1a;
 use crate::{Disk, Failure, State};

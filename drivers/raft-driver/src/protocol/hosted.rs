@@ -5,8 +5,6 @@
 //! protocol. The *window* is the part of the log that is in memory.
 
 use std::any::Any;
-use std::boxed::Box;
-use std::vec::Vec;
 
 use clocks::Instant;
 use raft_core::error::{RecoverError, RestoreError};
@@ -80,7 +78,7 @@ impl Engine {
 
     /// The state of an empty journal, with a log window of this size.
     pub(crate) fn open(&self, window_bytes: usize) -> Result<Box<dyn Stored>, RestoreError> {
-        (self.open)(std::vec![0; window_bytes + self.extra_bytes])
+        (self.open)(vec![0; window_bytes + self.extra_bytes])
     }
 }
 

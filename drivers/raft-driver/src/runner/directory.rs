@@ -4,8 +4,6 @@
 //! The file holds the records of a journal on flash, each after its length in four bytes, little
 //! endian. It is as small as a board's journal, so replacing it costs no more than appending would.
 
-use std::vec::Vec;
-
 use node_io::{Directory, Error, file};
 
 use super::storage::{Open, Records};
@@ -62,7 +60,7 @@ mod sealed {
     /// An open journal, with a copy of the file's content.
     pub struct File<'a> {
         pub(super) directory: &'a mut dyn super::Directory,
-        pub(super) bytes: super::Vec<u8>,
+        pub(super) bytes: Vec<u8>,
     }
 }
 

@@ -190,8 +190,6 @@ pub(super) fn restore<'m>(
 
 #[cfg(test)]
 mod tests {
-    use std::vec::Vec;
-
     use super::*;
     use crate::message::DriverMessage;
 

@@ -33,7 +33,7 @@ use super::staging::{Bytes, Job, Staged, Staging};
 use super::starts::{StartRecord, Starts};
 use super::storage::Records;
 use super::{Buffers, Error, Event, Handle, Settings, StateMachine, Storage, opaque};
-use crate::node::record_bytes_max;
+use crate::protocol::sizes::record_bytes_max;
 use crate::{Failure, Stored};
 
 /// An upper bound on the bytes that a record's tag and the journal add to it, and on the stored
