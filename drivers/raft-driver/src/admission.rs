@@ -30,7 +30,7 @@
 mod exchange;
 mod founders;
 mod leader;
-mod machine;
+mod maybe_member;
 mod origin;
 mod retry;
 
@@ -47,7 +47,7 @@ use crate::protocol::Protocol;
 use crate::state::fnv1a;
 pub(crate) use founders::Founders;
 pub(crate) use leader::admit;
-pub(crate) use machine::{Holder, Machine};
+pub(crate) use maybe_member::{Holder, MaybeMember};
 pub use origin::Origin;
 #[cfg(feature = "runner")]
 pub(crate) use retry::Backoff;
@@ -145,7 +145,7 @@ impl<const N: usize> Admission<N> {
         id: NodeId,
         entropy: u64,
         origin: Origin<'_>,
-        machine: &Machine<B, P, N>,
+        machine: &MaybeMember<B, P, N>,
     ) -> Self {
         let seeds = match origin {
             Origin::Seeds(seeds) => seeds,
@@ -307,11 +307,11 @@ impl<const N: usize> Admission<N> {
     /// After a clock correction, asks again at once and discards earlier answers.
     pub(crate) const fn restart_waits<B, P>(
         &mut self,
-        machine: &mut Machine<B, P, N>,
+        machine: &mut MaybeMember<B, P, N>,
         now: Instant,
     ) {
         self.next_request_at = now;
-        if let Machine::Blank(_, blanks) = machine {
+        if let MaybeMember::Blank(_, blanks) = machine {
             *blanks = Blanks::new();
         }
     }

@@ -49,9 +49,9 @@
 mod check;
 pub(crate) mod cluster;
 mod difference;
-mod host;
 mod hosts;
 mod network;
+mod nodes;
 mod recording;
 mod stepping;
 

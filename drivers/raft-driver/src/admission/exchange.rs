@@ -15,7 +15,9 @@ use quorum::NodeId;
 use raft_core::error::RestoreError;
 use raft_core::{GroupId, Identity};
 
-use super::{Admission, Blanks, Holder, Machine, Stage, changes_voters, newcomer, stamp, voters};
+use super::{
+    Admission, Blanks, Holder, MaybeMember, Stage, changes_voters, newcomer, stamp, voters,
+};
 use crate::message::DriverMessage;
 use crate::protocol::Protocol;
 use crate::state::fnv1a;
@@ -41,7 +43,7 @@ impl<const N: usize> Admission<N> {
     /// Joins `group`, or bootstraps a new group if it is `None`.
     fn join_or_bootstrap<B, P: Holder<B>>(
         &mut self,
-        machine: &mut Machine<B, P, N>,
+        machine: &mut MaybeMember<B, P, N>,
         group: Option<GroupId>,
         now: Instant,
     ) -> Result<(), RestoreError> {
@@ -66,7 +68,7 @@ impl<const N: usize> Admission<N> {
     #[cfg(feature = "std")]
     pub(crate) fn bootstrap_alone<B, P: Holder<B>>(
         &mut self,
-        machine: &mut Machine<B, P, N>,
+        machine: &mut MaybeMember<B, P, N>,
         now: Instant,
     ) -> Result<(), RestoreError> {
         self.join_or_bootstrap(machine, None, now)
@@ -77,7 +79,7 @@ impl<const N: usize> Admission<N> {
     /// [`admit`](super::admit).
     pub(crate) fn handle_message<B, P: Holder<B>>(
         &mut self,
-        machine: &mut Machine<B, P, N>,
+        machine: &mut MaybeMember<B, P, N>,
         now: Instant,
         from: NodeId,
         message: DriverMessage<'_>,
@@ -102,8 +104,8 @@ impl<const N: usize> Admission<N> {
 
         // A blank node only takes part in the discovery of the group (step 1).
         let raft = match machine {
-            Machine::Member(raft) => raft.get(),
-            Machine::Blank(_, blanks) => {
+            MaybeMember::Member(raft) => raft.get(),
+            MaybeMember::Blank(_, blanks) => {
                 match message {
                     DriverMessage::Blank { stamp } => {
                         send(from, DriverMessage::BlankToo { stamp });
@@ -191,12 +193,12 @@ impl<const N: usize> Admission<N> {
     /// follow a step backwards at once (see `clocks::Latest`).
     pub(crate) fn drive<B, P: Holder<B>>(
         &mut self,
-        machine: &mut Machine<B, P, N>,
+        machine: &mut MaybeMember<B, P, N>,
         now: Instant,
         latest: Instant,
         send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
     ) -> Result<(), RestoreError> {
-        if let Machine::Blank(_, blanks) = machine
+        if let MaybeMember::Blank(_, blanks) = machine
             && self.may_bootstrap(blanks, latest)
         {
             self.join_or_bootstrap(machine, None, now)?;

@@ -4,7 +4,7 @@
 //! The items mirror those of `admission.rs` and do nothing, so the node's code is the same in both
 //! builds.
 
-mod machine;
+mod maybe_member;
 mod origin;
 
 use clocks::{Duration, Instant};
@@ -13,7 +13,7 @@ use raft_core::error::{ChangeError, RestoreError};
 use raft_core::{Identity, LogIndex};
 
 use crate::message::DriverMessage;
-pub(crate) use machine::Machine;
+pub(crate) use maybe_member::MaybeMember;
 pub use origin::Origin;
 
 /// Stands in for the progress of bootstrapping or joining. It sends nothing, and sets no timer.
@@ -45,7 +45,12 @@ impl<const N: usize> Admission<N> {
         Admission
     }
 
-    pub(crate) const fn new<B, P>(_: NodeId, _: u64, _: Origin<'_>, _: &Machine<B, P, N>) -> Self {
+    pub(crate) const fn new<B, P>(
+        _: NodeId,
+        _: u64,
+        _: Origin<'_>,
+        _: &MaybeMember<B, P, N>,
+    ) -> Self {
         Admission
     }
 
@@ -70,7 +75,7 @@ impl<const N: usize> Admission<N> {
 
     pub(crate) const fn note_stored(&self) {}
 
-    pub(crate) const fn restart_waits<B, P>(&self, _: &mut Machine<B, P, N>, _: Instant) {}
+    pub(crate) const fn restart_waits<B, P>(&self, _: &mut MaybeMember<B, P, N>, _: Instant) {}
 
     pub(crate) const fn deadline<P>(&self, _: Option<&P>) -> Option<Instant> {
         None
@@ -82,7 +87,7 @@ impl<const N: usize> Admission<N> {
 
     pub(crate) const fn handle_message<B, P>(
         &self,
-        _: &mut Machine<B, P, N>,
+        _: &mut MaybeMember<B, P, N>,
         _: Instant,
         _: NodeId,
         _: DriverMessage<'_>,
@@ -93,7 +98,7 @@ impl<const N: usize> Admission<N> {
 
     pub(crate) const fn drive<B, P>(
         &self,
-        _: &mut Machine<B, P, N>,
+        _: &mut MaybeMember<B, P, N>,
         _: Instant,
         _: Instant,
         _: &mut dyn FnMut(NodeId, DriverMessage<'_>),

@@ -22,7 +22,7 @@ use raft_core::error::ProposeError;
 use raft_core::{EntryId, EntryKind, GroupId, LogIndex, Term};
 
 use super::senders::{Arrival, REFUSED, SPAN, Senders};
-use super::{Machine, Node, Out};
+use super::{MaybeMember, Node, Out};
 use crate::clients::Clients;
 use crate::disk::low_half;
 use crate::message::{BYTES_MAX, COMMAND_HEADER_BYTES, DriverMessage, Number};
@@ -128,7 +128,7 @@ where
         self.observe(now);
         self.wake(now, out);
         let now = self.latest.now();
-        let Machine::Member(raft) = &mut self.machine else {
+        let MaybeMember::Member(raft) = &mut self.machine else {
             return answer(client, Outcome::Not(Why::NoLeader), out);
         };
         if self.admission.is_bootstrapping() {
@@ -299,7 +299,7 @@ where
         self.enter_term(out);
         let now = self.latest.now();
         let timeout = self.client_timeout();
-        let Machine::Member(raft) = &mut self.machine else {
+        let MaybeMember::Member(raft) = &mut self.machine else {
             return;
         };
 
@@ -385,7 +385,7 @@ where
         self.observe(now);
         // This is the client, if its read cannot start.
         let refused = match &mut self.machine {
-            Machine::Member(raft) if self.clients.can_read() => match raft.read(now) {
+            MaybeMember::Member(raft) if self.clients.can_read() => match raft.read(now) {
                 Ok(ticket) => self.clients.put_reader(ticket, self.latest.now(), client),
                 Err(_) => Some(client),
             },

@@ -14,7 +14,7 @@ use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 use super::forward::send;
 use super::serve::Frames;
 use super::{Forward, Loaded, Node, Origin, Out, with_driver_settings};
-use crate::admission::{Admission, Backoff, Machine, newcomer};
+use crate::admission::{Admission, Backoff, MaybeMember, newcomer};
 use crate::disk::low_half;
 use crate::protocol::sizes;
 use crate::{Disk, Failure, Place, State};
@@ -49,7 +49,7 @@ where
 
         if is_blank {
             sizes::check_seeds::<_, &'w mut [u8], Raft<_, N>, N>(seeds, frame_bytes)?;
-            self.machine = Machine::blank(config, recovered.into_memory());
+            self.machine = MaybeMember::blank(config, recovered.into_memory());
         } else {
             // Restore in place, to save stack. The placeholder needs no window, because `recovered`
             // brings it.

@@ -10,7 +10,7 @@ use raft_core::{Committed, Event, ReadOutcome, Ready, Snapshot};
 
 use super::forward::{answer, answer_read};
 use super::heap::Loaded;
-use super::{Machine, Node, Out, RecordKind};
+use super::{MaybeMember, Node, Out, RecordKind};
 use crate::protocol::Start;
 use crate::{Disk, Failure, Outcome, Output, Place, State, Stored, Why};
 
@@ -86,7 +86,7 @@ where
 
         self.observe(now);
         self.drive_admission(now, out)?;
-        let Machine::Member(raft) = &mut self.machine else {
+        let MaybeMember::Member(raft) = &mut self.machine else {
             return Ok(());
         };
         raft.handle_timeout(now)?;
@@ -137,7 +137,7 @@ where
 
     /// Writes the protocol's pending records, one at a time.
     fn persist(&mut self, now: Instant) -> Result<(), Failure<D::Error>> {
-        let Machine::Member(raft) = &mut self.machine else {
+        let MaybeMember::Member(raft) = &mut self.machine else {
             return Ok(());
         };
         loop {
@@ -200,7 +200,7 @@ where
         frames: Frames,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        let Machine::Member(raft) = &mut self.machine else {
+        let MaybeMember::Member(raft) = &mut self.machine else {
             return Ok(());
         };
         let mut buffer = self.frame.bytes();
@@ -247,7 +247,7 @@ where
         load: impl Fn(&mut Loaded<S>, &mut D, &Snapshot) -> Result<Option<S>, D::Error>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        let Machine::Member(raft) = &mut self.machine else {
+        let MaybeMember::Member(raft) = &mut self.machine else {
             return Ok(());
         };
         // Pause before a command that this node may have forwarded, until the leader has reported
@@ -299,7 +299,7 @@ where
 
     /// Answers the reads that have completed, and returns whether there were any.
     fn answer_readers(&mut self, out: &mut Out<'_, S, C>) -> bool {
-        let Machine::Member(raft) = &mut self.machine else {
+        let MaybeMember::Member(raft) = &mut self.machine else {
             return false;
         };
         let mut has_completed = false;

@@ -20,7 +20,7 @@ use clocks::{Duration, Instant};
 use raft_core::{EntryId, LogIndex, Piece, Receipt, Snapshot};
 
 use super::heap::Loaded;
-use super::{Machine, Node, Out};
+use super::{MaybeMember, Node, Out};
 use crate::disk::low_half;
 use crate::protocol::Start;
 use crate::{Disk, Failure, Notice, Output, Part, Place, Source, State, Stored};
@@ -236,7 +236,7 @@ where
 
     /// Saves the state, if that is useful and possible now. Returns whether the log was compacted.
     fn save_snapshot(&mut self) -> Result<bool, Failure<D::Error>> {
-        let Machine::Member(raft) = &mut self.machine else {
+        let MaybeMember::Member(raft) = &mut self.machine else {
             return Ok(false);
         };
 
@@ -478,16 +478,16 @@ where
         receipt: Receipt,
     ) -> Result<(), Failure<D::Error>> {
         match &mut self.machine {
-            Machine::Member(raft) => Ok(raft.handle_stored(now, receipt)?),
-            Machine::Blank(..) => Ok(()),
+            MaybeMember::Member(raft) => Ok(raft.handle_stored(now, receipt)?),
+            MaybeMember::Blank(..) => Ok(()),
         }
     }
 
     /// Rejects the chunks stored so far, so that the leader resends the snapshot from its start.
     fn reject_chunks(&mut self, now: Instant, receipt: Receipt) -> Result<(), Failure<D::Error>> {
         match &mut self.machine {
-            Machine::Member(raft) => Ok(raft.handle_store_failed(now, receipt)?),
-            Machine::Blank(..) => Ok(()),
+            MaybeMember::Member(raft) => Ok(raft.handle_store_failed(now, receipt)?),
+            MaybeMember::Blank(..) => Ok(()),
         }
     }
 }

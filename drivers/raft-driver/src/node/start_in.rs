@@ -12,7 +12,7 @@ use raft_core::ConfigBuilder;
 use raft_core::error::RestoreError;
 
 use super::{Buffer, Forward, Loaded, Node, Origin, SnapshotState, snapshot, with_driver_settings};
-use crate::admission::{Admission, Blanks, Founders, Machine};
+use crate::admission::{Admission, Blanks, Founders, MaybeMember};
 use crate::clients::{Clients, Place};
 use crate::disk::low_half;
 use crate::protocol::sizes;
@@ -76,7 +76,7 @@ where
     #[inline(never)]
     pub(crate) fn uninit_in(slot: &mut Option<Self>, state: S, disk: D, places: W) -> &mut Self {
         slot.insert(Node {
-            machine: Machine::Blank(None, Blanks::new()),
+            machine: MaybeMember::Blank(None, Blanks::new()),
             admission: Admission::without_seeds(NodeId::new(0), 0),
             #[cfg(feature = "runner")]
             admitted: None,
@@ -146,7 +146,7 @@ where
             // seeds.
             sizes::check_seeds::<_, B, P, N>(seeds, F)?;
             with_memory::<B, P>(&mut slot, |memory| {
-                *machine = Machine::blank(config, memory);
+                *machine = MaybeMember::blank(config, memory);
             });
         } else {
             P::check_frames(F, &[]).map_err(Failure::Config)?;

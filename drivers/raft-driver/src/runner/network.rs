@@ -44,7 +44,7 @@ const REMINDER_PAUSE: u64 = 120;
 type Caller<'a, S> = Client<'a, <S as StateMachine>::Answer>;
 
 /// The sans-IO node, with the runner's state, disk and clients.
-pub(super) type Node<'n, 'a, S, const FRAME: usize, const MEMBERS: usize> = crate::Node<
+pub(super) type SizedNode<'n, 'a, S, const FRAME: usize, const MEMBERS: usize> = crate::Node<
     StateRef<'a, S>,
     Staging<'a, S>,
     Caller<'a, S>,
@@ -75,7 +75,7 @@ impl<C, const MEMBERS: usize> AsMut<[Place<C>]> for Places<'_, C, MEMBERS> {
 
 /// The node of one start, and the state of its event loop.
 pub(super) struct Network<'n, 'a, S: StateMachine, T, const FRAME: usize, const MEMBERS: usize> {
-    pub(super) node: &'n mut Node<'n, 'a, S, FRAME, MEMBERS>,
+    pub(super) node: &'n mut SizedNode<'n, 'a, S, FRAME, MEMBERS>,
     pub(super) handle: Handle<'a, S>,
     pub(super) timer: &'n mut T,
     pub(super) outbox: Outbox<'n>,

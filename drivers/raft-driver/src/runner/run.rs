@@ -26,7 +26,7 @@ use links::sealed::{OVERHEAD_BYTES, Sealed, Start};
 use links::{Link, Timer};
 
 use super::calls::Maybe;
-use super::network::{Network, Node, Places};
+use super::network::{Network, Places, SizedNode};
 use super::outbox::Outbox;
 use super::replay::Replay;
 use super::staging::{Bytes, Job, Staged, Staging};
@@ -276,7 +276,7 @@ where
         let mut node_memory = None;
         let client_slots = Places::new_in(&mut slots_memory);
         let node =
-            Node::<S, FRAME, MEMBERS>::uninit_in(&mut node_memory, state, disk, client_slots);
+            SizedNode::<S, FRAME, MEMBERS>::uninit_in(&mut node_memory, state, disk, client_slots);
         node.resume_in(
             (
                 settings.raft.clone(),

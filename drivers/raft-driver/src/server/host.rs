@@ -111,7 +111,7 @@
 // | Job | Modules |
 // |---|---|
 // | The API | `builder`, `handle`, `placement`, `status`, and `operator` for the program `quorate` |
-// | The event loop | `node`, `setup`, `table`, `counts`, `slowdown` |
+// | The event loop | `core`, `setup`, `table`, `counts`, `slowdown` |
 // | Threads | `runtime`, `channels`, `pool`, `task`, and their loom `models` |
 // | The catalog | `catalog`, `view`, `requests` |
 // | Other hosts | `links`, `peers` |
@@ -125,6 +125,7 @@ pub(super) mod catalog;
 mod channels;
 mod checks;
 mod completeness;
+pub(crate) mod core;
 mod counts;
 mod disasters;
 mod files;
@@ -133,7 +134,6 @@ mod inquiries;
 mod journal;
 mod links;
 mod manifest;
-pub(crate) mod node;
 mod operator;
 mod peers;
 mod placement;

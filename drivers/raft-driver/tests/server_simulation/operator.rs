@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proof_kit::Random;
-use raft_driver::protocol::Hosted;
+use raft_driver::protocol::DynProtocol;
 use raft_driver::server::{Error, Event, Events, Handle, Stop};
 use raft_driver::testing::Fault;
 use raft_driver::{Identity, Standing};
@@ -276,7 +276,7 @@ impl Operator {
     }
 
     /// A leader that has delivered its whole log, while no change of members can be pending.
-    fn settled<'a>(&self, world: &'a World) -> Option<&'a dyn Hosted> {
+    fn settled<'a>(&self, world: &'a World) -> Option<&'a dyn DynProtocol> {
         let leader = world.leader()?;
         let status = world
             .cluster

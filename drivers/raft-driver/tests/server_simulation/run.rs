@@ -10,7 +10,7 @@ use std::time::Duration;
 use proof_kit::Random;
 use proof_kit::random::Stream;
 use raft_driver::node_io::{Directory as _, Journal, journal};
-use raft_driver::protocol::Hosted;
+use raft_driver::protocol::DynProtocol;
 use raft_driver::testing::{Chaos, Cluster};
 use raft_driver::{LogIndex, NodeId};
 
@@ -190,7 +190,7 @@ impl World {
     }
 
     /// The leader, unless a running node has seen a later term.
-    pub(super) fn leader(&self) -> Option<&dyn Hosted> {
+    pub(super) fn leader(&self) -> Option<&dyn DynProtocol> {
         let rafts = self.cluster.running().into_iter();
         let rafts = rafts.filter_map(|id| self.cluster.raft(id));
         let latest = rafts.max_by_key(|raft| (raft.term(), raft.is_leader()));

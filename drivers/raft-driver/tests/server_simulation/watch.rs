@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use raft_driver::protocol::Hosted;
+use raft_driver::protocol::DynProtocol;
 use raft_driver::server::{Error, Status, Waiting};
 
 use super::health::Truth;
@@ -100,7 +100,7 @@ impl Watch {
     }
 
     /// A node learns that it is a member before it has stored that.
-    fn note_seat(&mut self, id: u64, raft: &dyn Hosted) {
+    fn note_seat(&mut self, id: u64, raft: &dyn DynProtocol) {
         if !raft.is_seated() {
             self.with_seat.remove(&id);
         } else if raft.deliverable() >= raft.configuration_index() {

@@ -11,7 +11,7 @@ use node_io::journal::{BLOCK_BYTES, Batch, Options};
 use node_io::{Error, Journal};
 use raft_core::Ticket;
 
-use crate::server::Machine;
+use crate::server::Consensus;
 use crate::server::storage::Storage;
 use crate::server::storage::index::Summary;
 use crate::server::storage::stream::RecordAddress;
@@ -70,7 +70,7 @@ impl Log {
     }
 
     /// Copies the protocol's next record into the batch, if there is one.
-    pub(crate) fn take(&mut self, raft: &mut Machine) {
+    pub(crate) fn take(&mut self, raft: &mut Consensus) {
         let mut summary = None;
         let ticket = raft.poll_record(&mut |parts, record| {
             self.batch.push(STREAM, parts);

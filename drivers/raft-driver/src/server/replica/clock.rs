@@ -14,7 +14,7 @@ use raft_core::{EntryId, Term};
 
 use super::Replica;
 use super::env::Env;
-use crate::server::Machine;
+use crate::server::Consensus;
 
 /// If the wall clock gains more than this on the monotonic clock, the machine may have been
 /// suspended. A smaller gain can come from reading the two clocks one after the other.
@@ -31,7 +31,7 @@ pub(super) struct LeaderClock {
 
 impl LeaderClock {
     /// Tracks the log and the leadership. Call it in every turn, before any command is proposed.
-    pub(super) fn observe(&mut self, now: Instant, raft: &Machine) {
+    pub(super) fn observe(&mut self, now: Instant, raft: &Consensus) {
         // Check this before `last` is updated: the entry that a new leader appends at the start of
         // its term must not count as a change.
         if raft.is_leader() && self.origin.0 != raft.term() {

@@ -67,7 +67,7 @@ impl Replica {
                                 self.membership.roster.raise_floor(version);
                                 // `ok_to_stop` commits such a note, and waits until the status
                                 // summaries of the other members show its index.
-                                env.peers.awaited = index;
+                                env.summaries.awaited = index;
                                 reply.iter().for_each(|reply| answer(reply, ()));
                             }
                         }

@@ -2,7 +2,7 @@
 //!
 //! Elections ignore priorities: a survivor that waited for a preferred member would delay the
 //! failover whenever that member is down too, or has the shorter log. Instead each member puts its
-//! priority into its [summaries](super::peers) once it is *steady*, and a leader of lower priority
+//! priority into its [summaries](super::summaries) once it is *steady*, and a leader of lower priority
 //! transfers to it. A transfer loses no command.
 //!
 //! A member is steady when it has been ready for a while, the *basic time*. It withdraws its
@@ -23,9 +23,9 @@ use raft_core::Term;
 use super::Replica;
 use super::env::Env;
 use super::membership::is_settled;
-use super::peers::bit_of;
 use super::soundness::is_sound;
-use crate::server::Machine;
+use super::summaries::bit_of;
+use crate::server::Consensus;
 use crate::server::format::roster::Roster;
 
 /// A member is steady after this many of the longest election timeouts.
@@ -97,7 +97,7 @@ impl Preference {
     }
 
     /// Records disturbances of this node, and the offers of the voters.
-    fn observe(&mut self, env: &Env, raft: &Machine, is_ready: bool) {
+    fn observe(&mut self, env: &Env, raft: &Consensus, is_ready: bool) {
         if is_ready {
             self.last_ready = env.now;
         }
@@ -122,7 +122,7 @@ impl Preference {
 
     /// At the leader: the best voter whose priority is above this node's, and that could lead now.
     /// `list` is the replicated list of members, which also records where each term begins.
-    fn preferred(&self, env: &Env, raft: &Machine, list: &Roster) -> Option<NodeId> {
+    fn preferred(&self, env: &Env, raft: &Consensus, list: &Roster) -> Option<NodeId> {
         // The previous leader may have died just now, and still look healthy. It has no entry of
         // the current term, so require the log up to the first such entry, `latest_start`.
         let caught_up = env.caught_up_index().max(list.terms.latest_start()?);

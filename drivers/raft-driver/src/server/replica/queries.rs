@@ -3,9 +3,9 @@
 use quorum::NodeId;
 use raft_core::{Entry, LogIndex, MemberProgress, Seat, Standing};
 
-use crate::server::Machine;
+use crate::server::Consensus;
 
-impl Machine {
+impl Consensus {
     /// This node's id.
     pub(crate) fn node(&self) -> NodeId {
         self.identity().node

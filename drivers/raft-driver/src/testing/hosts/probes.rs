@@ -61,7 +61,7 @@ impl Hosts {
     pub fn report_down(&mut self, id: u64, peer: u64) {
         if let Some(process) = process_of(&mut self.machines, id) {
             let now = process.clock(self.network.now);
-            process.node.handle_peer_down(now, NodeId::new(peer));
+            process.core.handle_peer_down(now, NodeId::new(peer));
             process.due = self.network.now;
         }
     }

@@ -53,7 +53,7 @@ impl Hosted {
     /// Records whether a member's host is down. The member's last summary would otherwise make it
     /// sound for as long as the group is quiescent. Its next summary also ends the suspicion.
     pub(crate) fn set_suspected(&mut self, host: NodeId, is_down: bool) {
-        if let Some((summary, _)) = self.replica.env.peers.received.get_mut(&host) {
+        if let Some((summary, _)) = self.replica.env.summaries.received.get_mut(&host) {
             summary.is_suspected = is_down;
         }
     }

@@ -17,7 +17,7 @@ use crate::server::apply::applier::Item;
 use crate::server::replica::Replica;
 use crate::server::replica::env::log;
 use crate::server::report::restore_outcome::REJOINED;
-use crate::server::{Machine, RestoreOutcome, Stop};
+use crate::server::{Consensus, RestoreOutcome, Stop};
 
 impl Replica {
     /// Stores how the node has entered its cluster, before the journal gets a record that depends
@@ -32,7 +32,7 @@ impl Replica {
             self.origin.needs_snapshot = !self.admission.is_founding();
             if self.admission.is_founding() {
                 // Admission has just created an empty cluster, of which nothing is stored or sent.
-                self.machine = admission::Machine::Member(restored);
+                self.machine = admission::MaybeMember::Member(restored);
             }
         }
 
@@ -40,7 +40,7 @@ impl Replica {
 
         // The leader has sent its log from index 1 and no snapshot, so the log does not fit the
         // state.
-        let has_first_entry = |raft: &Machine| raft.entry(LogIndex::new(1)).is_some();
+        let has_first_entry = |raft: &Consensus| raft.entry(LogIndex::new(1)).is_some();
         if self.origin.needs_snapshot && self.raft().is_some_and(has_first_entry) {
             let why = "the running cluster has not begun with this node's backup; to join it, start \
                        with an empty state and without the backup";
@@ -168,7 +168,7 @@ impl Replica {
         {
             let stored = origin.replace(raft.group(), Began::Restored(backup));
             stored.map_err(Stop::storage)?;
-            self.machine = admission::Machine::Member(raft);
+            self.machine = admission::MaybeMember::Member(raft);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use raft_core::LogIndex;
 
 use super::Proposals;
-use crate::server::Machine;
+use crate::server::Consensus;
 use crate::server::replica::env::Env;
 
 impl Proposals {
@@ -20,7 +20,7 @@ impl Proposals {
     pub(in crate::server::replica) fn obstacle(
         &self,
         env: &Env,
-        raft: &Machine,
+        raft: &Consensus,
     ) -> Option<&'static str> {
         let is_in_log = !self.proposed.is_empty() || self.bundles.first().is_some();
         if !is_in_log && self.sent.is_empty() && self.queued() == 0 {

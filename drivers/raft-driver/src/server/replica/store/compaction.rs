@@ -22,7 +22,7 @@ use crate::server::format::roster::Roster;
 use crate::server::replica::env::Env;
 use crate::server::replica::explain::explain;
 use crate::server::replica::verify::{Hold, Verifier};
-use crate::server::{Machine, Stop};
+use crate::server::{Consensus, Stop};
 
 /// A cheap cut frees at least this many entries for each one that it writes again.
 const FREED_PER_REWRITTEN: u64 = 6;
@@ -39,7 +39,7 @@ impl Store {
 
     /// Whether a cut at the delivered index is cheap, or cannot wait any longer. A leader can wait
     /// until a command finds no room.
-    fn may_cut(&self, raft: &Machine) -> bool {
+    fn may_cut(&self, raft: &Consensus) -> bool {
         self.is_window_full
             || self.is_cheap(raft.base().index, raft.delivered())
             || (!raft.is_leader() && raft.is_log_filled(FOLLOWER_PERCENT_MAX))
@@ -55,7 +55,7 @@ impl Store {
     }
 
     /// The kind of snapshot to begin at the delivered index, if one is due and can be made now.
-    fn due_snapshot(&self, env: &Env, raft: &Machine) -> Option<Content> {
+    fn due_snapshot(&self, env: &Env, raft: &Consensus) -> Option<Content> {
         let delivered = raft.delivered();
         let (last, size) = self.snapshot.map_or((LogIndex::ZERO, 0), |stored| {
             // The size of an export says nothing about the cost of the next checkpoint.
@@ -129,7 +129,7 @@ impl Store {
     pub(in crate::server::replica) fn compact(
         &mut self,
         env: &mut Env,
-        raft: &mut Machine,
+        raft: &mut Consensus,
         roster: &Roster,
         verifier: &Verifier,
         batch: &mut Batch,

@@ -12,7 +12,7 @@ use quorum::NodeId;
 
 use super::Verifier;
 use super::announcement::Start;
-use crate::server::Machine;
+use crate::server::Consensus;
 use crate::server::replica::env::Env;
 
 /// The longest time from a command to its comparison, unless the group has to rest.
@@ -102,9 +102,9 @@ impl Schedule {
 
 impl Verifier {
     /// Whether there is anything to compare, and no member is known not to take part.
-    pub(super) fn is_automatic(&self, env: &Env, raft: &Machine) -> bool {
+    pub(super) fn is_automatic(&self, env: &Env, raft: &Consensus) -> bool {
         let takes_part = |node| {
-            let summary = env.peers.latest(node);
+            let summary = env.summaries.latest(node);
             summary.is_none_or(|it| it.announcement.is_some_and(|it| it.is_automatic))
         };
         env.compares_by_itself()
@@ -121,9 +121,9 @@ impl Verifier {
     }
 
     /// When the group has rested after its last comparison.
-    fn rested_at(&self, env: &Env, raft: &Machine) -> Instant {
+    fn rested_at(&self, env: &Env, raft: &Consensus) -> Instant {
         let costs = raft.others().filter_map(|node| {
-            let digest = env.peers.latest(node)?.announcement?.digest?;
+            let digest = env.summaries.latest(node)?.announcement?.digest?;
             Some(Duration::from_micros(digest.cost_micros))
         });
         let cost = costs.fold(self.cost, Duration::max);
@@ -143,7 +143,7 @@ impl Verifier {
     pub(super) fn next_comparison(
         &mut self,
         env: &Env,
-        raft: &Machine,
+        raft: &Consensus,
         is_asked: bool,
     ) -> Option<Instant> {
         // A member that has not reached the last entry is still going to take part in that round.

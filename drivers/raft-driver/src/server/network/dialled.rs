@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 
-use crate::server::Machine;
+use crate::server::Consensus;
 
 /// A removed member counts for this long, because the leader removes the old incarnation of a node
 /// with an empty directory just before it adds the new one.
 const GRACE_TIME: Duration = Duration::from_secs(10);
 
 /// The current and the recently removed members.
-pub(super) struct Roster {
+pub(super) struct Dialled {
     /// This node's id.
     id: NodeId,
     /// The nodes in the settings. They count as members while the configuration may lack some.
@@ -25,24 +25,24 @@ pub(super) struct Roster {
     members: BTreeMap<NodeId, Instant>,
 }
 
-impl Roster {
+impl Dialled {
     pub(super) const fn new(id: NodeId, seeds: Vec<NodeId>) -> Self {
         let members = BTreeMap::new();
-        Roster { id, seeds, members }
+        Dialled { id, seeds, members }
     }
 
     /// Returns the members. This node is among them only if the list is complete.
-    pub(super) fn update(&mut self, now: Instant, raft: Option<&Machine>) -> BTreeSet<NodeId> {
+    pub(super) fn update(&mut self, now: Instant, raft: Option<&Consensus>) -> BTreeSet<NodeId> {
         // Renew the members of the configuration and the leader, and let all others expire.
-        let leader = raft.and_then(Machine::leader);
-        let named = raft.into_iter().flat_map(Machine::nodes).chain(leader);
+        let leader = raft.and_then(Consensus::leader);
+        let named = raft.into_iter().flat_map(Consensus::nodes).chain(leader);
         let until = now.saturating_add(GRACE_TIME);
         self.members.extend(named.map(|node| (node, until)));
         self.members.retain(|_, until| now < *until);
         let mut members: BTreeSet<NodeId> = self.members.keys().copied().collect();
 
         // A configuration without this incarnation may be an old one that it is catching up on.
-        let is_in_configuration = raft.is_some_and(Machine::is_seated);
+        let is_in_configuration = raft.is_some_and(Consensus::is_seated);
         let voters = raft.map_or(0, |raft| raft.voters().count());
         // Initial members become voters all at once, so until then some may be missing.
         let is_bootstrapping = voters < 2 && self.seeds.contains(&self.id) && self.seeds.len() > 1;

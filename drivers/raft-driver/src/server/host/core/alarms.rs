@@ -2,7 +2,7 @@
 
 use clocks::Instant;
 
-use super::Node;
+use super::Core;
 use crate::server::Alarm;
 
 #[derive(Default)]
@@ -12,7 +12,7 @@ pub(super) struct Alarms {
     held_up_since: Option<Instant>,
 }
 
-impl Node {
+impl Core {
     /// Recomputes the alarms, and logs each when it is raised.
     pub(super) fn review_alarms(&mut self) {
         let (setup, catalog) = (&self.setup, self.view.catalog.as_ref());

@@ -1,7 +1,7 @@
 //! A consensus node that may not know its group yet.
 //!
 //! The protocol cannot be created without a group id, and a node with empty storage learns that id
-//! only through admission. Until then, [`Machine`] keeps the configuration and the memory from
+//! only through admission. Until then, [`MaybeMember`] keeps the configuration and the memory from
 //! which the instance is built. `B` is the memory of the log window, `P` is the instance or a
 //! pointer to it, and `N` is the most members.
 
@@ -13,7 +13,7 @@ use crate::protocol::{Protocol, Start};
 /// The protocol instance of a node. A node with empty storage is *blank*: it has no instance until
 /// it bootstraps or joins a group.
 #[derive(Clone, Debug)]
-pub(crate) enum Machine<B, P, const N: usize> {
+pub(crate) enum MaybeMember<B, P, const N: usize> {
     /// The group is not known yet. Holds the configuration and the memory for creating the member
     /// (`None` in a placeholder), and which seeds have reported empty storage.
     Blank(Option<(Config, B)>, Blanks<N>),
@@ -51,18 +51,18 @@ impl<B, P: Start<B>> Holder<B> for P {
     }
 }
 
-impl<B, P, const N: usize> Machine<B, P, N> {
+impl<B, P, const N: usize> MaybeMember<B, P, N> {
     /// A node with empty storage, which looks for its group at the seeds.
     pub(crate) const fn blank(config: Config, memory: B) -> Self {
-        Machine::Blank(Some((config, memory)), Blanks::new())
+        MaybeMember::Blank(Some((config, memory)), Blanks::new())
     }
 
     /// Takes the member out, and leaves a blank node that can neither bootstrap nor join a group.
     #[cfg(feature = "std")]
     pub(crate) fn take(&mut self) -> Option<P> {
-        match core::mem::replace(self, Machine::Blank(None, Blanks::new())) {
-            Machine::Member(raft) => Some(raft),
-            Machine::Blank(..) => None,
+        match core::mem::replace(self, MaybeMember::Blank(None, Blanks::new())) {
+            MaybeMember::Member(raft) => Some(raft),
+            MaybeMember::Blank(..) => None,
         }
     }
 
@@ -70,27 +70,27 @@ impl<B, P, const N: usize> Machine<B, P, N> {
     /// always `Some`; the `Option` avoids linking a panic.
     #[inline(always)]
     pub(crate) fn insert(&mut self, member: P) -> Option<&mut P> {
-        *self = Machine::Member(member);
+        *self = MaybeMember::Member(member);
         self.member_mut()
     }
 
     /// The protocol instance, or `None` while the node is blank.
     pub(crate) const fn member(&self) -> Option<&P> {
         match self {
-            Machine::Member(raft) => Some(raft),
-            Machine::Blank(..) => None,
+            MaybeMember::Member(raft) => Some(raft),
+            MaybeMember::Blank(..) => None,
         }
     }
 
     pub(crate) const fn member_mut(&mut self) -> Option<&mut P> {
         match self {
-            Machine::Member(raft) => Some(raft),
-            Machine::Blank(..) => None,
+            MaybeMember::Member(raft) => Some(raft),
+            MaybeMember::Blank(..) => None,
         }
     }
 }
 
-impl<B, P: Holder<B>, const N: usize> Machine<B, P, N> {
+impl<B, P: Holder<B>, const N: usize> MaybeMember<B, P, N> {
     /// Like `member`, but dereferences the holder.
     #[cfg(feature = "admission")]
     pub(crate) fn raft(&self) -> Option<&P::Target> {
@@ -105,7 +105,7 @@ impl<B, P: Holder<B>, const N: usize> Machine<B, P, N> {
     /// Returns `None` if the node is a member already, or a placeholder.
     #[cfg(feature = "admission")]
     pub(crate) fn leave_blank(&mut self) -> Option<(Config, &mut P::Target)> {
-        let Machine::Blank(parts, _) = self else {
+        let MaybeMember::Blank(parts, _) = self else {
             return None;
         };
         let (config, memory) = parts.take()?;
@@ -117,6 +117,6 @@ impl<B, P: Holder<B>, const N: usize> Machine<B, P, N> {
     /// only during this call, if at all.
     #[inline(never)]
     pub(crate) fn vacate(&mut self, memory: B) {
-        *self = Machine::Member(P::vacant(memory));
+        *self = MaybeMember::Member(P::vacant(memory));
     }
 }

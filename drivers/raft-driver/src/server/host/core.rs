@@ -1,8 +1,8 @@
 //! The logic of a host of many groups, as a sans-IO state machine.
 //!
-//! The runtime passes it packets, calls [`serve`](Node::serve), runs its [tasks](Task) and posts
-//! them back to its [mailbox](Channels), and waits until [`poll_timeout`](Node::poll_timeout).
-//! After an error the runtime [halts](Node::halt) it.
+//! The runtime passes it packets, calls [`serve`](Core::serve), runs its [tasks](Task) and posts
+//! them back to its [mailbox](Channels), and waits until [`poll_timeout`](Core::poll_timeout).
+//! After an error the runtime [halts](Core::halt) it.
 //!
 //! A replica is identified by the number of its slot in the [catalog](super::catalog), and does its
 //! work in *turns*, one replica at a time.
@@ -30,7 +30,7 @@ use raft_core::GroupId;
 use super::catalog::{CATALOG, Command};
 use super::channels::{Channels, Mail};
 use super::checks::{Checks, HostCall};
-use super::files::Files;
+use super::files::HostDirectory;
 use super::inquiries::Inquiries;
 use super::journal::{Commit, Journal, Usage};
 use super::links::{HEADER_BYTES, Packet};
@@ -55,7 +55,7 @@ use fetches::{Fetches, fetched_for};
 const TURNS_MAX: usize = 256;
 
 /// A whole host. Unlike a standalone node, it has one replica for each of many groups.
-pub(crate) struct Node {
+pub(crate) struct Core {
     setup: Arc<Setup>,
     channels: Arc<Channels>,
     /// The time on the clock of the groups, which [may be slowed](super::slowdown). The runtime
@@ -65,7 +65,7 @@ pub(crate) struct Node {
     random: clocks::Jitter,
     /// The replicas, with their run queue and timers.
     table: Table,
-    files: Files,
+    files: HostDirectory,
     /// The bytes of all queued calls that did not fit into their groups' own small queues.
     queued_bytes: Arc<AtomicUsize>,
     /// `None` while a task is writing it.
@@ -133,15 +133,15 @@ struct Timers {
     fetches: Option<Instant>,
 }
 
-impl Node {
+impl Core {
     /// Reads the directory, and queues the tasks that open the replicas. `seed` must differ at
     /// every start. The host's clock begins at zero.
     pub(crate) fn open(setup: Arc<Setup>, storage: Storage, seed: u64) -> io::Result<Self> {
         let settings = &setup.settings;
         let mut random = clocks::Jitter::new(seed);
-        let files = Files::open(storage.clone())?;
+        let files = HostDirectory::open(storage.clone())?;
         let mut journal = Box::new(Journal::open(storage, setup.log_bytes_max)?);
-        let mut node = Node {
+        let mut core = Core {
             channels: Channels::new(Shared::new(setup.id, settings.queue_bytes_max)),
             now: Instant::ZERO,
             table: Table::new(
@@ -184,9 +184,9 @@ impl Node {
             setup,
         };
 
-        node.check_owner()?;
-        node.follow_catalog(Vec::new());
-        Ok(node)
+        core.check_owner()?;
+        core.follow_catalog(Vec::new());
+        Ok(core)
     }
 
     /// The longest frame of a replica. It leaves room for the header of the packet.

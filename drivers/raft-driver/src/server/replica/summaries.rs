@@ -25,7 +25,7 @@ use super::contacts::Contacts;
 use super::env::Env;
 use super::verify::announcement::Announcement;
 use crate::message::DriverMessage;
-use crate::server::Machine;
+use crate::server::Consensus;
 use crate::server::NetworkAlarm;
 use crate::server::format::digest::shape::Shape;
 use crate::server::format::roster::Roster;
@@ -39,7 +39,7 @@ pub(super) const KIND: u8 = 11;
 pub(super) struct Summary {
     /// The id of the member's cluster.
     cluster: u64,
-    /// The index up to which the member has applied and stored the log: its [`Peers::stored`].
+    /// The index up to which the member has applied and stored the log: its [`Summaries::stored`].
     pub(super) applied: u64,
     /// The [`VERSION`](crate::server::StateMachine::VERSION) of its state machine.
     pub(super) version: u8,
@@ -70,7 +70,7 @@ pub(super) struct Summary {
 
 /// The summaries that this node has received, and the state for sending its own.
 #[derive(Default)]
-pub(super) struct Peers {
+pub(super) struct Summaries {
     /// Each member's latest summary, and when it arrived.
     pub(super) received: BTreeMap<NodeId, (Summary, Instant)>,
     /// The shapes that have come with those summaries.
@@ -91,7 +91,7 @@ pub(super) struct Peers {
     pub(super) contacts: Contacts,
 }
 
-impl Peers {
+impl Summaries {
     /// The latest summary of a member, however old it is.
     pub(super) fn latest(&self, node: NodeId) -> Option<&Summary> {
         self.received.get(&node).map(|(summary, _)| summary)
@@ -111,14 +111,14 @@ impl Env {
 
     /// The latest summary of a member, if it is still current.
     pub(super) fn summary(&self, node: NodeId) -> Option<&Summary> {
-        let (summary, at) = self.peers.received.get(&node)?;
+        let (summary, at) = self.summaries.received.get(&node)?;
         (self.silence(*at) < self.summary_age_max()).then_some(summary)
     }
 
     /// In a quiescent group: whether a summary is still current but keeps ageing, because its sender
     /// fell silent before the quiescence. The status will change when it expires.
     pub(super) fn has_expiring_summary(&self) -> bool {
-        self.peers.received.values().any(|(_, at)| {
+        self.summaries.received.values().any(|(_, at)| {
             let age = self.silence(*at);
             Duration::ZERO < age && age < self.summary_age_max()
         })
@@ -133,7 +133,7 @@ impl Env {
 }
 
 /// A member's bit in a set of members, by the order of their ids.
-pub(super) fn bit_of(raft: &Machine, node: NodeId) -> u64 {
+pub(super) fn bit_of(raft: &Consensus, node: NodeId) -> u64 {
     1 << raft
         .members()
         .filter(|member| member.identity.node < node)
@@ -164,7 +164,7 @@ impl Summary {
 
 impl Replica {
     /// Whether both this node and `other` are read replicas, as far as this node knows.
-    pub(super) fn is_fellow_replica(&self, raft: &Machine, other: NodeId) -> bool {
+    pub(super) fn is_fellow_replica(&self, raft: &Consensus, other: NodeId) -> bool {
         other != raft.node()
             && self.is_read_replica(raft, raft.node())
             && self.is_read_replica(raft, other)
@@ -184,7 +184,7 @@ impl Replica {
     }
 
     /// Whether a node has no vote, and is not known to be getting one. A host has no read replicas.
-    fn is_read_replica(&self, raft: &Machine, node: NodeId) -> bool {
+    fn is_read_replica(&self, raft: &Consensus, node: NodeId) -> bool {
         let listing = self.membership.list(raft).and_then(|list| list.get(node));
         !self.env.is_hosted()
             && listing.is_none_or(|listing| !listing.is_voter)
@@ -196,7 +196,7 @@ impl Replica {
 
     /// Whether a new summary shows this read replica that the cluster is idle, that it has the
     /// whole log, and that its leader is ready and hears it.
-    fn shows_idle_leader(&self, raft: &Machine, from: NodeId, summary: &Summary) -> bool {
+    fn shows_idle_leader(&self, raft: &Consensus, from: NodeId, summary: &Summary) -> bool {
         let earlier = self.env.summary(from);
         self.env.live_leader(raft) == Some(from)
             && self.is_read_replica(raft, raft.node())
@@ -207,19 +207,20 @@ impl Replica {
             && raft.has_matched_leader()
     }
 
-    /// Advances `Peers::stored` as far as the journal is known to have kept up.
+    /// Advances `Summaries::stored` as far as the journal is known to have kept up.
     fn review_stored(&mut self) {
         let applied = self.applying.applied;
         let writes = self.env.counters.journal_writes;
-        let peers = &mut self.env.peers;
-        let (applied_before, writes_before) = mem::replace(&mut peers.reviewed, (applied, writes));
+        let summaries = &mut self.env.summaries;
+        let (applied_before, writes_before) =
+            mem::replace(&mut summaries.reviewed, (applied, writes));
 
         // `store.log` is present while no write runs, and an idle journal has kept up. A busy one
         // that has finished a write since the last call is credited with the index of that call.
         if self.store.log.is_some() {
-            peers.stored = applied;
+            summaries.stored = applied;
         } else if writes > writes_before {
-            peers.stored = applied_before;
+            summaries.stored = applied_before;
         }
     }
 
@@ -243,7 +244,7 @@ impl Replica {
             let env = &mut self.env;
             // A member forgets its digest when it restarts. Keep the earlier digest, because a
             // restart does not cure a state that differs.
-            if let Some(earlier) = env.peers.latest(from)
+            if let Some(earlier) = env.summaries.latest(from)
                 && (summary.digested, summary.version) == (0, earlier.version)
                 && let Some(announcement) = &mut summary.announcement
             {
@@ -251,12 +252,12 @@ impl Replica {
                 announcement.digest = earlier.announcement.and_then(|earlier| earlier.digest);
             }
             match shape.flatten() {
-                Some(shape) => env.peers.shapes.insert(from, shape),
-                None => env.peers.shapes.remove(&from),
+                Some(shape) => env.summaries.shapes.insert(from, shape),
+                None => env.summaries.shapes.remove(&from),
             };
 
             // A step in a comparison or a change of readiness is acted on at once.
-            let before = env.peers.received.insert(from, (summary, env.now));
+            let before = env.summaries.received.insert(from, (summary, env.now));
             let key_fields = |it: Summary| (it.digested, it.announcement, it.is_ready);
             if before.is_none_or(|(before, _)| key_fields(before) != key_fields(summary)) {
                 self.report.next_review = env.now;
@@ -274,8 +275,8 @@ impl Replica {
         };
 
         let is_member = |node: &NodeId| raft.others().any(|other| other == *node);
-        env.peers.received.retain(|node, _| is_member(node));
-        env.peers.shapes.retain(|node, _| is_member(node));
+        env.summaries.received.retain(|node, _| is_member(node));
+        env.summaries.shapes.retain(|node, _| is_member(node));
         let alarms = env.shared.network().alarms();
         let is_refused = |node| alarms.contains(&NetworkAlarm::CertificateRefused(node));
         let unheard = raft
@@ -283,13 +284,13 @@ impl Replica {
             .filter(|node| env.summary(*node).is_none() || is_refused(*node));
         let summary = Summary {
             cluster: raft.group().value(),
-            applied: env.peers.stored.value(),
+            applied: env.summaries.stored.value(),
             version: env.format.version,
             is_ready,
             // The protocol reports this node's own limit only until it learns of a smaller one, so
             // keep the largest value seen.
             payload_bytes_max: (raft.payload_bytes_max() as u64)
-                .max(env.peers.sent.0.payload_bytes_max),
+                .max(env.summaries.sent.0.payload_bytes_max),
             digested: self.verifier.digested.value(),
             old_digest: (None, false),
             is_digesting: self.verifier.is_digesting(),
@@ -299,14 +300,14 @@ impl Replica {
             is_suspected: false,
         };
 
-        if summary.is_digesting || summary.digested != env.peers.sent.0.digested {
-            env.peers.comparing_until = env.now.saturating_add(env.summary_age_max());
+        if summary.is_digesting || summary.digested != env.summaries.sent.0.digested {
+            env.summaries.comparing_until = env.now.saturating_add(env.summary_age_max());
         }
 
-        let (sent, due) = &mut env.peers.sent;
+        let (sent, due) = &mut env.summaries.sent;
         // The applied index changes with each command, so it counts as a change only while a call
         // of `ok_to_stop` may be waiting for it.
-        if sent.applied >= env.peers.awaited.value() {
+        if sent.applied >= env.summaries.awaited.value() {
             sent.applied = summary.applied;
         }
         // An unchanged summary is repeated only when it is due, and never in a quiescent group.
@@ -320,7 +321,7 @@ impl Replica {
         if bytes.len() > env.frame.len() {
             bytes = summary.to_bytes(None);
         }
-        let is_comparing = env.now < env.peers.comparing_until;
+        let is_comparing = env.now < env.summaries.comparing_until;
         // A new member knows only its leader, which needs its version to choose what to send it.
         let leader = raft.leader().filter(|_| raft.members().next().is_none());
         for to in raft.others().chain(leader) {

@@ -13,7 +13,7 @@ use std::mem;
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 
-use super::Node;
+use super::Core;
 use crate::server::calls::call::{Phase, Reply, Slot, answer};
 use crate::server::host::catalog::Command;
 use crate::server::link::Link;
@@ -51,7 +51,7 @@ impl Additions {
     }
 }
 
-impl Node {
+impl Core {
     pub(super) fn begin_addition(
         &mut self,
         (host, address): (u64, String),

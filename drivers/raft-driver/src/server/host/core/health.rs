@@ -10,7 +10,7 @@ use clocks::{Duration, Instant};
 use node_io::health::Gauges;
 use quorum::NodeId;
 
-use super::Node;
+use super::Core;
 use crate::server::calls::call::Reply;
 use crate::server::host::catalog::CATALOG;
 use crate::server::host::checks::{Action, Purpose, ReviewContext};
@@ -44,7 +44,7 @@ pub(super) struct Reach {
     unready: Option<(usize, usize, Instant)>,
 }
 
-impl Node {
+impl Core {
     /// Shares the collected calls with the watchdog, which ends them if the loop is blocked.
     pub(super) fn register_calls(&self) {
         for (_, reply, timeout) in &self.mail.calls {

@@ -1,12 +1,12 @@
 //! The event loop of a simulated cluster, in place of the threads and sockets of `server::runtime`.
 //!
-//! A `Host` owns all nodes and the network. Each step advances virtual time to the next event,
+//! `Nodes` owns all nodes and the network. Each step advances virtual time to the next event,
 //! delivers the frames that have arrived, and gives a turn to each node that is due. In its turn a
 //! replica handles its mail, sends frames and issues jobs, such as a journal write. The jobs run on
 //! this thread too: at once, or after a simulated delay.
 //!
-//! This `Host` is unrelated to the host of many groups, which `testing::hosts` simulates. *Mail* is
-//! the calls and finished jobs that wait for a replica. Plain `u64` times are in microseconds.
+//! *Mail* is the calls and finished jobs that wait for a replica. Plain `u64` times are in
+//! microseconds.
 
 use std::io::{self, ErrorKind};
 use std::mem;
@@ -21,7 +21,7 @@ use quorum::NodeId;
 use super::network::{Network, micros};
 use super::stepping::Costs;
 use crate::protocol::Engine;
-use crate::server::Machine;
+use crate::server::Consensus;
 use crate::server::builder::start_thread;
 use crate::server::channels::mailbox::{Mail, Shared};
 use crate::server::jobs::Job;
@@ -195,7 +195,7 @@ fn job_due(network: &mut Network) -> u64 {
 }
 
 /// A simulated machine. Its directory outlives the processes that run on it.
-pub(super) struct Node {
+pub(super) struct SimulatedNode {
     pub(super) id: NodeId,
     pub(super) directory: SimulatedDirectory,
     /// Whether it is started to join, and not to bootstrap.
@@ -213,12 +213,12 @@ pub(super) struct Node {
     pub(super) clock_rate: u64,
 }
 
-impl Node {
+impl SimulatedNode {
     pub(super) fn replica(&self) -> Option<&Replica> {
         Some(&self.process.as_ref()?.replica)
     }
 
-    pub(super) fn raft(&self) -> Option<&Machine> {
+    pub(super) fn raft(&self) -> Option<&Consensus> {
         self.replica()?.raft()
     }
 
@@ -358,7 +358,7 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for SimulatedNode {
     /// Handles that outlive the cluster get errors, and do not wait for ever.
     fn drop(&mut self) {
         self.end(Stop::Transport("the test cluster was dropped".into()));
@@ -366,15 +366,15 @@ impl Drop for Node {
 }
 
 /// All nodes of a cluster, and the network between them.
-pub(super) struct Host {
-    pub(super) nodes: Vec<Node>,
+pub(super) struct Nodes {
+    pub(super) all: Vec<SimulatedNode>,
     pub(super) network: Network,
 }
 
-impl Host {
+impl Nodes {
     /// Adds a node that is down and has an empty directory.
     pub(super) fn add(&mut self, id: NodeId) {
-        self.nodes.push(Node {
+        self.all.push(SimulatedNode {
             id,
             directory: SimulatedDirectory::new(),
             joins: false,
@@ -392,11 +392,7 @@ impl Host {
     pub(super) fn step(&mut self, until: u64) -> bool {
         let network = &mut self.network;
         let mut next = network.next_arrival().min(network.next_contact);
-        for process in self
-            .nodes
-            .iter_mut()
-            .filter_map(|node| node.process.as_mut())
-        {
+        for process in self.all.iter_mut().filter_map(|node| node.process.as_mut()) {
             if process.has_mail.load(Ordering::Relaxed) {
                 process.due = network.now;
             }
@@ -409,7 +405,7 @@ impl Host {
 
         // Tell both ends of each long transfer that it advances, as the TCP transport does.
         for (id, peer, contact) in network.poll_contacts() {
-            let node = self.nodes.iter_mut().find(|node| node.id == id);
+            let node = self.all.iter_mut().find(|node| node.id == id);
             if let Some(process) = node.and_then(|node| node.process.as_mut()) {
                 process.due = network.now;
                 let now = process.clock(network.now);
@@ -419,7 +415,7 @@ impl Host {
 
         // A frame for a node that is down is lost.
         while let Some(frame) = network.poll() {
-            if let Some(node) = self.nodes.iter_mut().find(|node| node.id == frame.to)
+            if let Some(node) = self.all.iter_mut().find(|node| node.id == frame.to)
                 && let Some(process) = &mut node.process
             {
                 // The replica may reply at once, so the network has to know who is sending.
@@ -434,7 +430,7 @@ impl Host {
             network.recycle(frame);
         }
 
-        for node in &mut self.nodes {
+        for node in &mut self.all {
             if let Some(process) = &mut node.process
                 && process.due <= network.now
             {

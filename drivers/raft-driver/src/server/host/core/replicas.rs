@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use clocks::Instant;
 
-use super::{Node, fetched_for};
+use super::{Core, fetched_for};
 use crate::server::apply::applier::{App, Format};
 use crate::server::apply::state_wrapper::Typed;
 use crate::server::channels::mailbox::{CATALOG_NAME, Hosting, Mail, Shared};
@@ -41,7 +41,7 @@ const CATALOG_QUEUE_BYTES: usize = 4 << 20;
 /// Creates a replica's state machine, and returns it with its snapshot format.
 type MakeState = Box<dyn FnOnce() -> io::Result<(Box<dyn App>, Format)> + Send>;
 
-impl Node {
+impl Core {
     /// Refuses the directory of another host, whose replicas this one would remove. Usually the
     /// file `identity` already prevents that mistake, but the file may be lost.
     pub(super) fn check_owner(&self) -> Result<(), node_io::Error> {

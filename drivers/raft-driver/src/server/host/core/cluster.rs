@@ -12,7 +12,7 @@ use clocks::Duration;
 use quorum::NodeId;
 use raft_core::GroupId;
 
-use super::Node;
+use super::Core;
 use crate::server::Stop;
 use crate::server::calls::call::{Reply, Slot};
 use crate::server::host::catalog::{CATALOG, Catalog, Command, Genesis, HostState};
@@ -31,7 +31,7 @@ const REPORTS_MAX: usize = 4096;
 /// The most bytes that one group takes in a `Command::Report`.
 const REPORT_BYTES_MAX: usize = 32;
 
-impl Node {
+impl Core {
     fn election_max(&self) -> Duration {
         self.setup.settings.election_timeout_max.into()
     }

@@ -8,13 +8,13 @@ use std::mem;
 
 use clocks::Duration;
 
-use super::Node;
+use super::Core;
 use crate::server::Stop;
 use crate::server::channels::mailbox;
 use crate::server::host::catalog::CATALOG;
 use crate::server::host::task::Task;
 
-impl Node {
+impl Core {
     /// Advances a graceful shutdown, if one was requested. Each replica shuts down as a standalone
     /// node would. Returns [`Stop::Shutdown`] once all have stopped, or the time is up.
     pub(super) fn advance_shutdown(&mut self) -> Result<(), Stop> {

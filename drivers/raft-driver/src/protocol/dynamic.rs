@@ -1,7 +1,7 @@
 //! A protocol as a trait object, so that the server is compiled once for all protocols.
 //!
 //! An [`Engine`] is the factory for one protocol. It creates a [`Stored`], into which the server
-//! replays its journal (its write-ahead log). The `Stored` is then turned into a running [`Hosted`]
+//! replays its journal (its write-ahead log). The `Stored` is then turned into a running [`DynProtocol`]
 //! protocol. The *window* is the part of the log that is in memory.
 
 use std::any::Any;
@@ -24,9 +24,9 @@ pub(crate) const SMALL_MEMBERS_MAX: usize = 7;
 pub type Machine = Raft<Vec<u8>, SMALL_MEMBERS_MAX>;
 
 /// A protocol that a server can run.
-pub trait Hosted: Protocol + Any + Send {}
+pub trait DynProtocol: Protocol + Any + Send {}
 
-impl<P: Protocol + Any + Send> Hosted for P {}
+impl<P: Protocol + Any + Send> DynProtocol for P {}
 
 /// Selects the protocol of a [builder](crate::server::BuilderOf).
 pub trait Server {
@@ -59,7 +59,7 @@ impl Engine {
     #[must_use]
     pub fn of<P>(prefix: &'static str) -> Self
     where
-        P: Start<Vec<u8>, Recovered: Send> + Hosted,
+        P: Start<Vec<u8>, Recovered: Send> + DynProtocol,
     {
         Engine {
             prefix,
@@ -90,7 +90,7 @@ pub(crate) trait Stored: Send {
     fn replay(&mut self, record: &[u8]) -> Result<(), RestoreError>;
 
     // Each of the remaining methods calls the constructor of `Start` with the same name.
-    fn vacant(self: Box<Self>) -> Box<dyn Hosted>;
+    fn vacant(self: Box<Self>) -> Box<dyn DynProtocol>;
     fn restore(self: Box<Self>, config: Config, applied: LogIndex, seed: u64) -> Started;
     fn found_after(self: Box<Self>, config: Config, snapshot: Snapshot, seed: u64) -> Started;
     fn recover(
@@ -102,12 +102,12 @@ pub(crate) trait Stored: Send {
 }
 
 /// A running protocol, or the error of its start.
-type Started<E = RestoreError> = Result<Box<dyn Hosted>, E>;
+type Started<E = RestoreError> = Result<Box<dyn DynProtocol>, E>;
 
 /// The replayed journal of the protocol `P`.
 struct Journal<P: Start<Vec<u8>>>(P::Recovered);
 
-impl<P: Start<Vec<u8>, Recovered: Send> + Hosted> Stored for Journal<P> {
+impl<P: Start<Vec<u8>, Recovered: Send> + DynProtocol> Stored for Journal<P> {
     fn records(&self) -> &dyn Replay {
         &self.0
     }
@@ -116,7 +116,7 @@ impl<P: Start<Vec<u8>, Recovered: Send> + Hosted> Stored for Journal<P> {
         self.0.replay(record)
     }
 
-    fn vacant(self: Box<Self>) -> Box<dyn Hosted> {
+    fn vacant(self: Box<Self>) -> Box<dyn DynProtocol> {
         Box::new(P::vacant(P::into_memory(self.0)))
     }
 

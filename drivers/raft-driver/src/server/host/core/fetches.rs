@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use quorum::NodeId;
 
-use super::Node;
+use super::Core;
 use crate::server::host::table::BUSY_PAUSE;
 use crate::server::host::task::Task;
 use crate::server::jobs::{Job, Work};
@@ -28,7 +28,7 @@ pub(super) struct Fetches {
     pub(super) running: usize,
 }
 
-impl Node {
+impl Core {
     /// Turns waiting fetches into tasks, as far as the limits allow.
     pub(super) fn start_fetches(&mut self, link: &dyn Link) {
         self.timers.fetches = None;
