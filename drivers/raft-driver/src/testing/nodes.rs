@@ -26,7 +26,7 @@ use crate::server::builder::start_thread;
 use crate::server::channels::mailbox::{Mail, Shared};
 use crate::server::jobs::Job;
 use crate::server::replica::Replica;
-use crate::server::replica::open::{Parts, ReplayedJournal};
+use crate::server::replica::start::open::{Parts, ReplayedJournal};
 use crate::server::runtime::Running;
 use crate::server::storage::Storage;
 use crate::server::{Handle, Settings, StateMachine, Stop};

@@ -27,7 +27,7 @@ use crate::server::host::view::{self, State};
 use crate::server::jobs::Job;
 use crate::server::link::Link;
 use crate::server::replica::hosted::Hosted;
-use crate::server::replica::open::{Parts, StartMode};
+use crate::server::replica::start::open::{Parts, StartMode};
 use crate::server::report::advice;
 use crate::server::runtime::Running;
 use crate::server::sync::lock;

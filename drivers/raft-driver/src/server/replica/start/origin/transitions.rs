@@ -97,7 +97,7 @@ impl Replica {
 
     /// Completes a start, once the journal has a record of the node's cluster. It binds the state
     /// to that cluster, and after a recovery it forgets the lost cluster.
-    pub(in crate::server::replica) fn finish_origin(&mut self) -> io::Result<()> {
+    pub(in crate::server::replica::start) fn finish_origin(&mut self) -> io::Result<()> {
         let origin = &mut self.origin;
         let Some(raft) = self.machine.raft() else {
             return Ok(());

@@ -20,23 +20,10 @@ use quorum::NodeId;
 use raft_core::error::{RecoverError, RestoreError};
 use raft_core::{GroupId, LogIndex};
 
-use super::applying::Applying;
-use super::deadlines::Deadlines;
-use super::divergence::Divergence;
-use super::env::Env;
+use super::backup;
 use super::first_state::{Access, FirstState};
-use super::incoming::Incoming;
-use super::membership::Membership;
 use super::origin::{self, Origin};
-use super::outgoing::Outgoing;
-use super::overload::Overload;
-use super::proposals::Proposals;
-use super::quota::Quota;
 use super::rebuilt::{StateRebuilder, final_roster};
-use super::report::Report;
-use super::store::Store;
-use super::verify::Verifier;
-use super::{Pacing, Replica, backup};
 use crate::admission::{Admission, MaybeMember};
 use crate::layout::prepare_journal;
 use crate::layout::snapshots::remove_leftovers;
@@ -49,6 +36,20 @@ use crate::server::jobs::fetcher::Fetcher;
 use crate::server::jobs::journal::{Log, stored_bytes};
 use crate::server::jobs::receiver::Receiver;
 use crate::server::jobs::saver::Saver;
+use crate::server::replica::applying::Applying;
+use crate::server::replica::deadlines::Deadlines;
+use crate::server::replica::divergence::Divergence;
+use crate::server::replica::env::Env;
+use crate::server::replica::incoming::Incoming;
+use crate::server::replica::membership::Membership;
+use crate::server::replica::outgoing::Outgoing;
+use crate::server::replica::overload::Overload;
+use crate::server::replica::proposals::Proposals;
+use crate::server::replica::quota::Quota;
+use crate::server::replica::report::Report;
+use crate::server::replica::store::Store;
+use crate::server::replica::verify::Verifier;
+use crate::server::replica::{Pacing, Replica};
 use crate::server::report::error::{catch_panic, invalid_data, invalid_input};
 use crate::server::settings::wrong;
 use crate::server::storage::Storage;
@@ -85,19 +86,19 @@ pub(crate) struct Parts {
 
 /// The contents of a journal that has been read.
 pub(crate) struct ReplayedJournal {
-    pub(super) journal: Records,
+    pub(in crate::server::replica) journal: Records,
     /// Where each entry is in the journal.
-    pub(super) index: Index,
+    pub(in crate::server::replica) index: Index,
     /// The consensus protocol, Raft or Paxos, that has written the records.
-    pub(super) engine: Engine,
+    pub(in crate::server::replica) engine: Engine,
     /// The protocol's state after replaying the records.
-    pub(super) recovered: Box<dyn Stored>,
+    pub(in crate::server::replica) recovered: Box<dyn Stored>,
     /// Set on a host of many groups, where handles exist before the replica is open.
-    pub(super) shared: Option<Arc<Shared>>,
+    pub(in crate::server::replica) shared: Option<Arc<Shared>>,
 }
 
 /// Explains why the protocol cannot be restarted from the journal.
-pub(super) fn unusable(error: RestoreError) -> io::Error {
+pub(in crate::server::replica) fn unusable(error: RestoreError) -> io::Error {
     match error {
         RestoreError::ForeignRecord => invalid_data(
             "the journal belongs to another node; give each node a directory of its own",

@@ -13,16 +13,16 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::GroupId;
 
-use super::env::{Env, log};
-use super::report::REVIEW_INTERVAL_MAX;
-use super::{Replica, version_floor};
 use crate::server::calls::call::{Phase, Reply, answer};
 use crate::server::jobs::saver::Need;
+use crate::server::replica::env::{Env, log};
+use crate::server::replica::report::REVIEW_INTERVAL_MAX;
+use crate::server::replica::{Replica, version_floor};
 use crate::server::{Error, Refusal, Stop};
 
 /// The open calls that create a cluster, and their progress.
 #[derive(Default)]
-pub(super) struct Creation {
+pub(in crate::server::replica) struct Creation {
     /// The calls that wait for the end of the listening.
     listening: Vec<Reply>,
     /// For how long the node has listened, and when that was last counted.
@@ -60,7 +60,7 @@ impl Replica {
     }
 
     /// Begins to listen for a running cluster, or lets the call share the listening in progress.
-    pub(super) fn request_creation(&mut self, reply: Reply) {
+    pub(in crate::server::replica) fn request_creation(&mut self, reply: Reply) {
         if let Some(raft) = self.raft() {
             return reply.fail(Error::Refused(Refusal::InCluster(raft.group())));
         }
@@ -83,7 +83,7 @@ impl Replica {
 
     /// Creates the cluster once the node has listened. Call it in each review, before the origin of
     /// the cluster is stored.
-    pub(super) fn review_creation(&mut self) -> Result<(), Stop> {
+    pub(in crate::server::replica) fn review_creation(&mut self) -> Result<(), Stop> {
         let (creation, env) = (&mut self.creation, &self.env);
         if let Some(raft) = self.machine.raft() {
             creation.refuse(Refusal::InCluster(raft.group()));
@@ -108,7 +108,7 @@ impl Replica {
 
     /// Passes the calls on to the first snapshot, once the new cluster takes commands. Call it
     /// after the status was published.
-    pub(super) fn finish_creation(&mut self) {
+    pub(in crate::server::replica) fn finish_creation(&mut self) {
         if self.creation.created.is_empty() {
             return;
         }

@@ -79,7 +79,7 @@ struct Fact {
 }
 
 /// The contents of the file, and the state of a restore that is in progress.
-pub(super) struct Origin {
+pub(in crate::server::replica) struct Origin {
     /// `None` on a host of many groups, which keeps these facts in its catalog of groups.
     storage: Option<Storage>,
     /// The contents of the file. The last fact is the current one. During a recovery, the lost
@@ -95,13 +95,13 @@ pub(super) struct Origin {
     /// Whether the state holds the backup, but the node has joined a running cluster, whose
     /// snapshot must replace that state. A log that begins at index 1 must not be applied to it.
     /// That can happen on a transport without a handshake, where the backups were never compared.
-    pub(super) needs_snapshot: bool,
+    pub(in crate::server::replica) needs_snapshot: bool,
     /// The backup that the node was first started with.
     backup: Option<Backup>,
     /// Whether this start has a backup and an empty directory, and its outcome is still open.
     is_restore_open: bool,
     /// That outcome, once it is known.
-    pub(super) restore_outcome: Option<RestoreOutcome>,
+    pub(in crate::server::replica) restore_outcome: Option<RestoreOutcome>,
 }
 
 /// The identity of the backup with this snapshot metadata.
@@ -230,7 +230,7 @@ impl Origin {
     }
 
     /// Whether the node has restored a backup, and still listens for a running cluster.
-    pub(super) const fn is_listening(&self) -> bool {
+    pub(in crate::server::replica) const fn is_listening(&self) -> bool {
         self.held.is_some()
     }
 
@@ -246,7 +246,10 @@ impl Origin {
     /// The sender and the receiver both apply this XOR, so the stamp is valid only if their backups
     /// match. The bootstrap node therefore ignores a node with another backup, even on a transport
     /// without a handshake.
-    pub(super) fn salt<'a>(&self, message: DriverMessage<'a>) -> DriverMessage<'a> {
+    pub(in crate::server::replica) fn salt<'a>(
+        &self,
+        message: DriverMessage<'a>,
+    ) -> DriverMessage<'a> {
         match (message, self.backup) {
             (DriverMessage::BlankToo { stamp }, Some(backup)) => DriverMessage::BlankToo {
                 stamp: stamp ^ low_half(fingerprint(backup)),

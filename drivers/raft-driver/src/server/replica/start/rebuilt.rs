@@ -15,7 +15,6 @@ use raft_core::{Config, Entries, Entry, EntryId, EntryKind, LogIndex, Snapshot};
 
 use super::backup;
 use super::open::{ReplayedJournal, unusable};
-use super::store::StoredSnapshot;
 use crate::layout::snapshots::{file_of, name_of};
 use crate::protocol::{CUT_SIZE, DynProtocol, Stored};
 use crate::server::apply::applier::{App, Batch, Content, Extent, Format};
@@ -23,6 +22,7 @@ use crate::server::format::envelope::{self, Body, Envelope, Note};
 use crate::server::format::roster::Roster;
 use crate::server::jobs::fetcher::Fetcher;
 use crate::server::jobs::saver::Saver;
+use crate::server::replica::store::StoredSnapshot;
 use crate::server::report::error::{invalid_data, prefixed};
 use crate::server::storage::Storage;
 use crate::server::storage::backup::Unapplied;

@@ -12,7 +12,7 @@
 //!
 //! Members also [tell each other](statement) their first states, so that all build on the same.
 
-pub(super) mod statement;
+pub(in crate::server::replica) mod statement;
 
 use std::io::{self, ErrorKind};
 
