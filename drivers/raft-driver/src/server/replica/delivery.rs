@@ -71,13 +71,13 @@ impl Replica {
                                 reply.iter().for_each(|reply| answer(reply, ()));
                             }
                         }
-                        self.report.next_review = env.now;
+                        env.review_soon();
                         continue;
                     } else if is_internal {
                         // Any other internal entry is a change of the list of members.
                         let to_retry = self.membership.apply(env, &entry, proposal.take());
                         self.proposals.retry(to_retry);
-                        self.report.next_review = env.now;
+                        env.review_soon();
                     } else {
                         env.counters.commands_committed += 1;
                     }
@@ -90,7 +90,7 @@ impl Replica {
                     self.proposals.skip_to(snapshot.last);
                     self.membership.replace(loaded.roster);
                     self.applying.restore(loaded.value);
-                    self.report.next_review = env.now;
+                    env.review_soon();
                 }
                 None => break,
             }

@@ -260,7 +260,7 @@ impl Replica {
             let before = env.summaries.received.insert(from, (summary, env.now));
             let key_fields = |it: Summary| (it.digested, it.announcement, it.is_ready);
             if before.is_none_or(|(before, _)| key_fields(before) != key_fields(summary)) {
-                self.report.next_review = env.now;
+                env.review_soon();
             }
         }
     }

@@ -399,6 +399,7 @@ impl Replica {
                 election_max: settings.election_timeout_max.into(),
                 settings: settings.clone(),
                 summaries: Default::default(),
+                signals: Default::default(),
                 format,
                 first_state: first.statement,
                 shared: replayed.shared.unwrap_or_else(own_shared),
@@ -452,7 +453,7 @@ impl Replica {
         replica.finish_origin()?;
         replica.store.enforce_quota(&replica.env);
         replica.publish();
-        replica.report.next_review = now;
+        replica.env.review_soon();
         Ok(replica)
     }
 
