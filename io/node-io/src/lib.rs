@@ -58,7 +58,7 @@ pub use rustls;
 pub use tokio;
 
 /// The number of this release of Quorate. A node announces it in each
-/// [greeting](peer::Greeting::release).
+/// [greeting](peer::Greeting::release), and refuses a peer before the previous release.
 pub const RELEASE: u16 = 10;
 
 /// A nonzero random number from the operating system's generator, for incarnations and ids.

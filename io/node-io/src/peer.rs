@@ -23,7 +23,6 @@
 //! | the other end | result |
 //! |---|---|
 //! | is another program, has a newer protocol, or wants another node | refused |
-//! | has the handshake of release 1 or 2 | refused; such a cluster upgrades with a full stop |
 //! | belongs to another cluster | refused |
 //! | has no certificate for its id, where TLS is on | refused |
 //! | has the id of a process that still answers | refused, and it stops: [`Stop::Duplicate`] |
@@ -31,6 +30,7 @@
 //! | belongs to another cluster, and has met this node's id at this address | this node stops, unless it has met its own cluster there, or the other cluster is a copy: [`Stop::Displaced`] |
 //! | belongs to a cluster that has replaced this node's | this node stops, and stays stopped: [`Stop::Replaced`] |
 //! | has no cluster yet, and restores another [backup](Settings::backup) | refused |
+//! | runs a release before the previous one | refused, after all other checks; such a cluster upgrades with a full stop |
 //!
 //! Both ends log a refusal, at most once a minute, and [count](Peers::refusals) it.
 //!

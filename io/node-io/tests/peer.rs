@@ -7,6 +7,7 @@ mod links;
 mod malformed;
 mod messages;
 mod reactor;
+mod releases;
 mod sessions;
 mod simulation;
 mod sockets;

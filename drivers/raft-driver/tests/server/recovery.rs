@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use node_io::Folder;
-use node_io::peer::{Lineage, Predecessor};
+use node_io::peer::Lineage;
+use node_io::{Folder, file};
 use raft_driver::server::{Intent, Stop, inspect};
 
 use super::cluster::{
@@ -52,13 +52,9 @@ fn a_recovery_of_a_cluster_of_release_5_replaces_the_original_only_if_that_clust
         let stored = || Lineage::load(&mut folder()).unwrap().unwrap();
 
         let original = recover(intent, 2);
-        let predecessor = Predecessor {
-            cluster: original,
-            addresses: addresses.into(),
-            last: (1, 1),
-        };
-        let without_intent = Lineage::new(stored().cluster(), None, Some(predecessor));
-        without_intent.store(&mut folder()).unwrap();
+        let mut without_intent = format!("cluster {}\nreplaces {original}\n", stored().cluster());
+        without_intent.extend(addresses.map(|address| format!("address {address}\n")));
+        file::store(&mut folder(), "lineage", without_intent.as_bytes()).unwrap();
 
         let lost = recover(Intent::Successor, 3);
         match intent {

@@ -8,7 +8,8 @@ use std::{error, fmt, io};
 
 use quorum::NodeId;
 
-use crate::ClusterId;
+use super::greeting::RELEASE_MIN;
+use crate::{ClusterId, RELEASE};
 
 /// A refusal travels as text, so this sentence is part of the released wire format.
 const OWN_ID: &str = "both have the same id; give one of them another";
@@ -128,6 +129,9 @@ pub enum Refusal {
     Slow,
     /// It speaks the given, newer version of the protocol.
     Version(u8),
+    /// It runs a release before the previous one, or states none. Such a cluster upgrades with a
+    /// full stop.
+    Outdated,
     /// It is a node of the given other program. A name `cluster-NAME` denotes a named cluster.
     Program(String),
     /// It belongs to another cluster.
@@ -180,6 +184,11 @@ impl fmt::Display for Refusal {
             Self::Version(version) => write!(
                 f,
                 "it speaks version {version} of the protocol; upgrade the older node"
+            ),
+            Self::Outdated => write!(
+                f,
+                "it runs a release before {RELEASE_MIN}, which cannot work beside release \
+                 {RELEASE}; upgrade the cluster with a full stop"
             ),
             Self::Program(name) => match name.strip_prefix("cluster-") {
                 Some(name) => write!(

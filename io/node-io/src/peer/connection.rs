@@ -79,8 +79,6 @@ pub struct Connection {
     peer: Option<Greeting>,
     /// A probe ends after the acceptor's greeting, and its failures do not count as refusals.
     is_probe: bool,
-    /// At the dialer of a probe: the address, as the transport names it.
-    probed: String,
     /// The dialer has taken the address from memory, because the name server gave no answer.
     pub(super) is_remembered: bool,
     /// Whether a frame or a ping has arrived since the handshake and the last tick. The first frame
@@ -131,24 +129,10 @@ impl Connection {
     /// answer. Either node may have to [stop](Peers::stop) then. A node from [`Peers::open`] makes
     /// its probes by itself.
     pub fn probe(now: Instant, peers: &Peers, remote: SocketAddr) -> Self {
-        Self::probe_at(now, peers, remote, remote.to_string())
-    }
-
-    /// Like [`probe`](Self::probe), for a transport whose `address` need not be a socket's.
-    pub(super) fn probe_at(
-        now: Instant,
-        peers: &Peers,
-        remote: SocketAddr,
-        address: String,
-    ) -> Self {
-        let mut state = peers.state();
-        let mut hello = state.greeting(None, None, &[]);
-        state.adapt_legacy_probe(&address, &mut hello);
-        drop(state);
+        let hello = peers.state().greeting(None, None, &[]);
         let own = Box::new(hello.clone());
         let mut connection = Self::new(now, peers, remote, Role::Dialer { own });
         connection.is_probe = true;
-        connection.probed = address;
         connection.send_hello(now, &hello);
         connection
     }
@@ -177,7 +161,6 @@ impl Connection {
             has_advanced: false,
             peer: None,
             is_probe: false,
-            probed: String::new(),
             is_remembered: false,
             is_heard: false,
             last_cluster: None,

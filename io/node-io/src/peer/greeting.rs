@@ -5,8 +5,11 @@
 
 use quorum::NodeId;
 
-use super::Lineage;
-use crate::{ClusterId, Identity};
+use super::{Lineage, Refusal};
+use crate::{ClusterId, Identity, RELEASE};
+
+/// The oldest release that can be a peer of this one.
+pub(super) const RELEASE_MIN: u16 = RELEASE - 1;
 
 /// The handshake message of one end.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,8 +31,6 @@ pub struct Greeting {
     pub application: Vec<u8>,
     /// The sender's [release](crate::RELEASE). Releases before 9 do not state it.
     pub release: Option<u16>,
-    /// Whether the sender accepts long frames in pieces, and acknowledges the bytes that arrive.
-    pub(super) takes_pieces: bool,
     /// The sender has no vote, so it does not prevent a recovery.
     pub(super) is_learner: bool,
     /// Identifies the backup that the sender's cluster was restored from, or is about to be.
@@ -69,7 +70,6 @@ impl Greeting {
             remembers: None,
             application: Vec::new(),
             release: None,
-            takes_pieces: false,
             is_learner: false,
             backup: None,
             lineage: None,
@@ -80,6 +80,19 @@ impl Greeting {
     /// The sender's id.
     pub fn node(&self) -> NodeId {
         self.identity.node
+    }
+
+    /// Checks that the sender runs the previous release or a later one. Each connection does that
+    /// at the end of its handshake. A program needs it only if it acts on a hello before it accepts.
+    ///
+    /// # Errors
+    ///
+    /// [`Refusal::Outdated`].
+    pub fn check_release(&self) -> Result<(), Refusal> {
+        match self.release {
+            Some(RELEASE_MIN..) => Ok(()),
+            Some(_) | None => Err(Refusal::Outdated),
+        }
     }
 }
 

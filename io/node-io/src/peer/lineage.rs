@@ -91,14 +91,10 @@ enum Stage {
 }
 
 impl Lineage {
-    /// The lineage of a cluster that is created now.
-    fn from_predecessor(
-        cluster: ClusterId,
-        predecessor: Option<Predecessor>,
-        stage: Stage,
-    ) -> Self {
+    /// The proposal for a cluster that is created now, and has no id yet.
+    fn from_predecessor(predecessor: Option<Predecessor>, proposal: Proposal) -> Self {
         let age = UNIX_EPOCH.elapsed().unwrap_or_default();
-        let mut lineage = Self::empty(cluster, stage);
+        let mut lineage = Self::empty(ClusterId::new(0), Stage::Proposed(proposal));
         lineage.created = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
         if let Some(predecessor) = predecessor {
             lineage.last = predecessor.last;
@@ -194,16 +190,12 @@ impl Lineage {
         file::load(directory, FILE)?.map(parse).transpose()
     }
 
-    /// Stores the lineage atomically and durably. One from [`new`](Self::new) first
-    /// [inherits](Self::inherit). The refusal of an earlier lineage is forgotten.
+    /// Stores the lineage atomically and durably. The refusal of an earlier lineage is forgotten.
     ///
     /// # Errors
     ///
     /// The disk is full or failed.
-    pub fn store(mut self, directory: &mut dyn Directory) -> Result<(), Error> {
-        if self.stage == Stage::Legacy {
-            self.inherit(directory);
-        }
+    pub fn store(self, directory: &mut dyn Directory) -> Result<(), Error> {
         self.overwrite(directory)?;
         forget_refusal(directory).map(drop)
     }
@@ -217,7 +209,7 @@ impl Lineage {
     /// As [`inherit`](Self::inherit), for a proposal with addresses from a [`History`](super::History)
     /// that outlives recoveries. `members` has only those that the predecessor itself has stored.
     ///
-    /// A predecessor [without an intent](Self::new) counts as a successor if one of `members` is an
+    /// A predecessor of release 5 has no intent, and counts as a successor if one of `members` is an
     /// old address. The history must not decide that, because the history of a recovered copy can
     /// still have addresses of the original.
     pub fn inherit_with_members(&mut self, directory: &mut dyn Directory, members: &[String]) {
@@ -312,11 +304,10 @@ impl Lineage {
         (level, self.predecessor().is_some())
     }
 
-    /// The lineage for the greeting of a node at this address.
-    pub(super) fn announced_at(&self, address: &str) -> Option<Self> {
+    /// The lineage for a greeting.
+    pub(super) fn announced(&self) -> Option<Self> {
         let mut announced = self.clone();
         announced.federation.shorten();
-        legacy::list_own_address(&mut announced, address);
         (!self.is_proposal()).then_some(announced)
     }
 

@@ -11,7 +11,6 @@
 //! `Stop::Replaced` ends a node whose cluster has a successor. `Closed::Replaced` is unrelated: it
 //! ends one connection that is no longer needed.
 
-mod legacy;
 mod listening;
 mod on_demand;
 mod sightings;
@@ -36,7 +35,6 @@ use super::{lineage, lock, probe};
 use crate::identity::check_program;
 use crate::net::Loopback;
 use crate::{ClusterId, Complaints, Directory, Error, Identity, random};
-use legacy::OldPeers;
 pub(super) use succession::Source;
 use succession::{Stored, SuccessionState};
 
@@ -82,7 +80,6 @@ pub(super) struct State {
     on_demand: BTreeSet<NodeId>,
     /// Counts the changes of `members` and `on_demand`.
     pub(super) members_version: u64,
-    old_peers: OldPeers,
     /// The process that is connected under each peer's id.
     pub(super) speakers: Speakers,
     /// The number of connections that either end has refused.
@@ -385,7 +382,6 @@ impl State {
             members: BTreeSet::new(),
             on_demand: BTreeSet::new(),
             members_version: 0,
-            old_peers: OldPeers::default(),
             speakers: Speakers::default(),
             refusals: 0,
             dialled_by: None,

@@ -226,7 +226,7 @@ impl Link {
     }
 
     /// Accepts a dialer, with the program's own part of the answer. [`receive`](Self::receive)
-    /// sends the answer.
+    /// sends the answer, or the refusal if the dialer is [too old](super::Refusal::Outdated).
     pub fn accept(&mut self, application: &[u8]) {
         self.connection.accept(Instant::now(), application);
         self.buffer.resize(READ_BYTES, 0);

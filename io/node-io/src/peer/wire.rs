@@ -21,13 +21,13 @@
 //! receipt:   length u32 with the top two bits set | bytes of the connection that have arrived u64
 //! ```
 //!
-//! Bit 0 of `features` says that the sender accepts pieces. Release 3 ends its greeting before that
-//! byte. Whole frames may come between the pieces of another. A dialer's first piece is empty, and
-//! asks for receipts.
+//! Bit 0 of `features` says that the sender accepts pieces. It is always set, because release 9
+//! reads it. Whole frames may come between the pieces of another. A dialer's first piece is empty,
+//! and asks for receipts.
 //!
-//! Releases before 9 end their greeting after `features`, unless their cluster is restored,
-//! recovered or federated. Only such clusters send probes. Release 4 ignores all that follows
-//! `features`, and hangs up on a probe.
+//! The greetings of releases before 9 are still read, because they show that a cluster runs. Release
+//! 3 ends its greeting before `features`. The others end it after that byte, unless their cluster
+//! is restored, recovered or federated. Release 4 ignores all that follows, and hangs up on a probe.
 //!
 //! Bit 1 of `features` says that the sender is a learner. A member of a copy leaves the remembered
 //! address empty, and sends it last, where releases up to 5 cannot take it for a reason to stop.
@@ -271,7 +271,7 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     out.extend((greeting.application.len() as u16).to_le_bytes());
     out.extend(&greeting.application);
     out.push(
-        u8::from(greeting.takes_pieces) * TAKES_PIECES
+        TAKES_PIECES
             + u8::from(greeting.is_learner) * IS_LEARNER
             + u8::from(greeting.federation.is_some()) * HAS_FEDERATION
             + u8::from(greeting.release.is_some()) * HAS_RELEASE,
@@ -321,7 +321,6 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
 
     // The remaining fields are optional, because earlier releases do not send them.
     let [features] = take(rest).unwrap_or_default();
-    greeting.takes_pieces = features & TAKES_PIECES != 0;
     greeting.is_learner = features & IS_LEARNER != 0;
     if let (Some(backup), Some(len)) = (take_option(rest), take(rest)) {
         let lineage = rest.split_off(..u16::from_le_bytes(len).into());

@@ -1,7 +1,5 @@
 //! Chunked frames, receipts and urgent frames, without sockets.
 
-use std::time::Instant;
-
 use node_io::peer::{Connection, Contact, Dialer, Refusal, frames, push_frame};
 
 use super::{Pair, id, node, pass, remote};
@@ -16,16 +14,6 @@ pub(super) fn queue(frames: &[&[u8]]) -> Vec<u8> {
 
 fn long_frame() -> Vec<u8> {
     (0..LONG).map(|it| (it % 251) as u8).collect()
-}
-
-/// Converts the handshake of an ordinary cluster to that of release 3, which ends before the
-/// features. Keeps the data after it.
-pub(super) fn without_features(bytes: &[u8]) -> Vec<u8> {
-    let end = [&[9][..], &[0; 11], &node_io::RELEASE.to_le_bytes()].concat();
-    let len = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) - end.len() as u32;
-    let (greeting, rest) = bytes[16..].split_at(len as usize);
-    let rest = rest.strip_prefix(&end[..]).unwrap();
-    [&bytes[..12], &len.to_le_bytes(), greeting, rest].concat()
 }
 
 impl Pair {
@@ -78,28 +66,6 @@ fn the_backlog_lasts_until_the_receipt_and_only_a_transfer_is_contact() {
     pair.dialer.send_bulk(pair.now, &mut queue(&[b"heartbeat"]));
     pair.tick();
     assert_eq!(pair.step(), [None; 2]);
-}
-
-#[test]
-fn a_peer_of_the_earlier_release_gets_whole_frames_and_is_overtaken_between_them() {
-    let now = Instant::now();
-    let mut dialer = Dialer::new(&node(1, 1), Some(id(2))).connect(now, remote(), b"");
-    let mut acceptor = Connection::incoming(now, &node(1, 2), remote());
-    pass(now, &mut dialer, &mut acceptor);
-    acceptor.accept(now, b"");
-    dialer.handle_input(now, &without_features(acceptor.poll_output()));
-    dialer.handle_sent(dialer.poll_output().len());
-
-    let long = long_frame();
-    dialer.send_bulk(now, &mut queue(&[&long, &long]));
-    dialer.send(now, &mut queue(&[b"urgent"]));
-    let mut written = Vec::new();
-    while let output @ [_, ..] = dialer.poll_output() {
-        written.extend_from_slice(output);
-        dialer.handle_sent(output.len());
-    }
-    assert!(written == queue(&[&long, b"urgent", &long]));
-    assert_eq!(dialer.backlog(), 0);
 }
 
 #[test]

@@ -8,7 +8,6 @@ use node_io::peer::{Closed, Connection, Dialer, History, Peers, Phase, Refusal, 
 use node_io::testing::SimulatedDirectory;
 use node_io::{ClusterId, file};
 
-use super::bulk::without_features;
 use super::{Pair, id, identity, node, node_with, remote, restarted, settings, start};
 
 /// Node 1 of a cluster with the members 1 to 3.
@@ -299,6 +298,16 @@ fn outside_loopback_a_node_needs_tls_or_an_opt_out() {
     settings.security = Security::Insecure;
     let (checked, lines) = warnings(|| settings.check_listen(anywhere));
     assert!(checked.is_ok() && lines[0].contains("without TLS"));
+}
+
+/// Converts the handshake of an ordinary cluster to that of release 3, which ends before the
+/// features. Keeps the data after it.
+fn without_features(bytes: &[u8]) -> Vec<u8> {
+    let end = [&[9][..], &[0; 11], &node_io::RELEASE.to_le_bytes()].concat();
+    let len = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) - end.len() as u32;
+    let (greeting, rest) = bytes[16..].split_at(len as usize);
+    let rest = rest.strip_prefix(&end[..]).unwrap();
+    [&bytes[..12], &len.to_le_bytes(), greeting, rest].concat()
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! Sessions over a transport whose frames travel apart from the handshake and the pings.
 
 use node_io::peer::sessions::{Arrived, HELLO, Port, Sessions};
-use node_io::peer::{Lineage, Predecessor, Stop};
+use node_io::peer::{Predecessor, Stop};
 
 use super::handshake::first_of_three;
+use super::succession::of_release_5;
 use super::timers::TICK;
 use super::*;
 
@@ -265,11 +266,7 @@ fn the_answer_to_a_probe_over_a_carrier_stops_the_weaker_successor() {
             last: (1, number),
         };
         let peers = node(number, number);
-        peers.set_lineage(Lineage::new(
-            ClusterId::new(number),
-            None,
-            Some(predecessor),
-        ));
+        peers.set_lineage(of_release_5(number, None, Some(predecessor)));
         peers
     });
     let mut carrier = Carrier::new(&worse, &better);

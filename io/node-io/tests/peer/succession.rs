@@ -23,11 +23,24 @@ use proof_kit::Random;
 use proof_kit::random::Stream;
 
 use super::{Pair, id, identity, node, node_with, pass, remote, settings, start};
+pub(super) use decisions::parse;
+use decisions::text_of;
 
 fn member(cluster: u64, number: u64) -> Peers {
     let peers = node(cluster, number);
     peers.set_members([1, 2, 3].map(id));
     peers
+}
+
+/// The lineage that release 5 stores for a cluster that is created now. It has no intent.
+pub(super) fn of_release_5(cluster: u64, backup: Option<u64>, old: Option<Predecessor>) -> Lineage {
+    let text = text_of(&Lineage::propose(old).assign(ClusterId::new(cluster), backup));
+    parse(text.split_once("proposed\n").unwrap().0)
+}
+
+/// As release 5 stores the lineage after `--replace`.
+fn explicit(lineage: &Lineage) -> Lineage {
+    parse(&format!("{}explicit\n", text_of(lineage)))
 }
 
 /// Of a cluster that has production's log up to `index`.
@@ -37,11 +50,11 @@ fn lineage(cluster: u64, index: u64) -> Lineage {
         addresses: (1..=3).map(|host| format!("host-{host}:1")).collect(),
         last: (1, index),
     };
-    Lineage::new(ClusterId::new(cluster), None, Some(predecessor))
+    of_release_5(cluster, None, Some(predecessor))
 }
 
 /// Node `number` of a successor, at the address of `host`.
-fn successor(cluster: u64, (number, host): (u64, u64), lineage: Lineage) -> Peers {
+pub(super) fn successor(cluster: u64, (number, host): (u64, u64), lineage: Lineage) -> Peers {
     let peers = start(
         identity(cluster, number),
         settings(host),
@@ -117,10 +130,8 @@ fn an_old_member_that_dials_the_successor_stays_stopped_until_it_is_resumed() {
 
 #[test]
 fn an_explicit_replacement_stops_production_from_a_new_address() {
-    let mut explicit = lineage(2, 5);
-    explicit.replace_explicitly();
     let (production, other) = (member(1, 1), member(7, 2));
-    let replacement = successor(2, (1, 9), explicit);
+    let replacement = successor(2, (1, 9), explicit(&lineage(2, 5)));
     probe(&replacement, &production);
     probe(&replacement, &other);
     assert_eq!((replaced_by(&production), other.stop()), (Some(2), None));
@@ -272,7 +283,7 @@ fn a_restore_stops_at_an_address_that_a_running_cluster_knows() {
 #[test]
 fn a_restored_cluster_admits_a_new_node_with_its_backup_or_without_one() {
     for (backup, is_admitted) in [(None, true), (Some(7), true), (Some(8), false)] {
-        let restored = successor(2, (1, 1), Lineage::new(ClusterId::new(2), Some(7), None));
+        let restored = successor(2, (1, 1), of_release_5(2, Some(7), None));
         let mut settings = settings(2);
         settings.backup = backup;
         assert_eq!(
@@ -285,7 +296,7 @@ fn a_restored_cluster_admits_a_new_node_with_its_backup_or_without_one() {
 #[test]
 fn a_member_of_a_copy_stores_no_new_peer_until_it_has_stored_the_lineage() {
     let originals = String::from_iter((0..100).map(|host| format!("original old-{host}:1\n")));
-    let lineage = decisions::parse(&format!("cluster 2\ncopies 1\n{originals}as copy"));
+    let lineage = parse(&format!("cluster 2\ncopies 1\n{originals}as copy"));
     let founder = successor(2, (1, 9), lineage);
     let mut directory = SimulatedDirectory::new();
     let known = History::parse("node 3 1 1 host-3:1").unwrap();

@@ -6,10 +6,6 @@
 //! of bytes that have arrived. From those the dialer knows its backlog.
 //!
 //! Pieces are joined as their bytes arrive, and do not wait in the input until they are whole.
-//!
-//! A peer of an earlier release accepts no pieces and sends no receipts. Urgent frames then
-//! overtake only between whole frames, and bytes count as delivered once they are written to the
-//! socket.
 
 #[cfg(all(feature = "tcp", not(target_family = "wasm")))]
 mod direct;
@@ -117,8 +113,7 @@ impl Connection {
     /// [`poll_output`](Self::poll_output) shows them a part at a time.
     pub fn send_bulk(&mut self, now: Instant, frames: &mut Vec<u8>) {
         if self.prepare_to_send(now) && !frames.is_empty() {
-            let takes_pieces = self.peer.as_ref().is_some_and(|peer| peer.takes_pieces);
-            if takes_pieces && !self.sending.has_receipts {
+            if !self.sending.has_receipts {
                 // An empty piece asks the acceptor for receipts.
                 self.sending.has_receipts = true;
                 self.channel.send(&piece_head(0));
@@ -164,10 +159,6 @@ impl Connection {
     /// Records that the socket has taken `len` more bytes, and refills the output.
     pub(super) fn note_written(&mut self, len: usize) {
         self.sending.written += len as u64;
-        if !self.sending.has_receipts {
-            // Without receipts, bytes count as delivered once they are written.
-            self.handle_receipt(self.sending.written);
-        }
         self.refill();
     }
 
@@ -220,8 +211,8 @@ impl Connection {
             let mut len = 0;
             if sending.frame_left == 0 {
                 len = whole_frames(waiting);
-                // Only a single frame can be this long. Split it if the peer can join pieces.
-                if len > PIECE_BYTES && sending.has_receipts {
+                // Only a single frame can be this long, and it is split.
+                if len > PIECE_BYTES {
                     sending.frame_left = len;
                 }
             }

@@ -7,6 +7,10 @@
 //! A *probe* is a hello that only asks for the acceptor's greeting. Restored clusters send probes
 //! to find each other. A *successor* is a cluster that was restored or recovered in place of
 //! another.
+//!
+//! A peer before the previous release is refused last, after the checks of this node and of its
+//! program. Its greeting can still prove that a cluster runs, has replaced this one, or remembers
+//! this node. A probe is answered in any case.
 
 use std::time::Instant;
 
@@ -20,10 +24,14 @@ const TLS_HELLO: &[u8] = &[0x16, 0x03];
 
 impl Connection {
     /// Accepts a dialer in the phase [`Phase::Asked`], with the program's own part of the answer.
+    /// A dialer that is [too old](Refusal::Outdated) is refused instead, which closes the connection.
     pub fn accept(&mut self, now: Instant, application: &[u8]) {
         let (Phase::Asked, Some(peer)) = (self.phase, &self.peer) else {
             return;
         };
+        if let Err(refusal) = peer.check_release() {
+            return self.close_on_error(now, Err(refusal.into()));
+        }
         let to = Some(peer.node());
         let incarnation = Some(peer.identity.incarnation);
         let own = self.peers.state().greeting(to, incarnation, application);
@@ -182,7 +190,6 @@ impl Connection {
         }
         if self.is_probe {
             // The probe has its answer, and ends here.
-            self.peers.state().note_legacy_probe(&self.probed, &answer);
             self.peer = Some(answer);
             return Err(Closed::Replaced);
         }
@@ -192,6 +199,7 @@ impl Connection {
         }
         self.channel.verify_node(found)?;
         self.peers.state().check_greeting(&answer)?;
+        answer.check_release()?;
         self.peer = Some(answer);
         self.open()?;
         // The first ping tells the acceptor that its answer has passed the checks.

@@ -67,7 +67,7 @@ impl Lineage {
             places,
             ..Proposal::default()
         };
-        Self::from_predecessor(ClusterId::new(0), predecessor, Stage::Proposed(proposal))
+        Self::from_predecessor(predecessor, proposal)
     }
 
     /// Tells a proposal of further addresses of the predecessor, such as those for clients. They

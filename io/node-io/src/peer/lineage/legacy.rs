@@ -1,13 +1,10 @@
 //! The lineages of release 5, which stores no decision between successor and copy.
 //!
-//! `Lineage::new` makes such a lineage, and says how its nodes are judged. An upgraded node decides
-//! it at its start, if it can.
-//!
-//! Release 5 knows the lines of a lineage up to `grown`. It skips the lines `copies` and
-//! `original`, and so reads a copy as a cluster that has replaced nothing.
+//! The nodes of such a cluster are judged at each handshake. They count as a successor's if they
+//! answer a dial at an address of the predecessor, or if the operator has named the cluster that
+//! they replace. An upgraded node decides the lineage at its start, if it can.
 
-use super::{Claim, Lineage, Predecessor, Stage};
-use crate::ClusterId;
+use super::{Claim, Lineage, Stage};
 use crate::peer::{Inquiry, Intent, Objection};
 
 /// The rules of release 5, for a lineage that has no intent. They also judge a stored proposal
@@ -57,25 +54,6 @@ impl Undecided<'_> {
 }
 
 impl Lineage {
-    /// The lineage of a cluster that is created now. `backup` identifies the file that it begins
-    /// with, as in [`Settings::backup`](crate::peer::Settings::backup).
-    ///
-    /// It has no intent, like a lineage of release 5, so its nodes are judged at each handshake.
-    /// They count as a successor's if they answer a dial at an address of the predecessor, or have
-    /// been told to [replace](Self::replace_explicitly) it. Prefer [`propose`](Self::propose).
-    pub fn new(cluster: ClusterId, backup: Option<u64>, predecessor: Option<Predecessor>) -> Self {
-        Self {
-            backup,
-            ..Self::from_predecessor(cluster, predecessor, Stage::Legacy)
-        }
-    }
-
-    /// Makes the members dial the predecessor's addresses, and stop its members there. A cluster at
-    /// new addresses is otherwise a copy, and stops no other.
-    pub fn replace_explicitly(&mut self) {
-        self.is_explicit = true;
-    }
-
     /// Whether this lineage stops no node when it comes in a hello. Release 5 goes by addresses,
     /// and only an answer proves that a peer is at the address that it names.
     pub(in crate::peer) const fn is_unproven_legacy(&self) -> bool {
@@ -104,16 +82,5 @@ pub(super) fn warn_if_ambiguous(lineage: &Lineage) {
             "release 5 has not recorded whether this cluster is a copy; restart one node with \
              `--as copy` if it comes from a drill, or `--as successor` if it has replaced the original"
         );
-    }
-}
-
-/// Puts a successor's own address first in the lineage of its greeting. Release 5 takes a node for
-/// a successor's only if its address is listed.
-pub(super) fn list_own_address(announced: &mut Lineage, address: &str) {
-    let is_listed = announced.addresses.iter().any(|old| old == address);
-    if announced.intent() == Some(Intent::Successor) && !is_listed {
-        let old = std::mem::take(&mut announced.addresses);
-        announced.extend(&[], &[address.to_owned()]);
-        announced.extend(&[], &old);
     }
 }

@@ -7,7 +7,7 @@
 use quorum::NodeId;
 
 use super::State;
-use crate::peer::{Greeting, Sighting};
+use crate::peer::{Greeting, Lineage, Sighting};
 
 impl State {
     /// This node's greeting for a peer. The peer's incarnation is known when answering a hello.
@@ -27,7 +27,6 @@ impl State {
             remembers: remembers.cloned(),
             application: application.to_vec(),
             release: Some(crate::RELEASE),
-            takes_pieces: true,
             is_learner: self.succession.is_learner,
             backup: self.backup(),
             federation: self.federation(),
@@ -35,7 +34,7 @@ impl State {
                 .succession
                 .lineage
                 .as_ref()
-                .and_then(|own| own.announced_at(&self.announce)),
+                .and_then(Lineage::announced),
         }
     }
 

@@ -90,9 +90,9 @@ impl<P: Port> Sessions<P> {
         self.probes.clear();
         let addresses = self.peers.state().addresses_to_probe();
         for address in addresses {
-            let remote = remote_at(address.clone());
+            let remote = remote_at(address);
             self.last_number = self.last_number.wrapping_add(1);
-            let connection = Connection::probe_at(now, &self.peers, P::shown(&remote), address);
+            let connection = Connection::probe(now, &self.peers, P::shown(&remote));
             let mut session = Session::new(self.last_number, remote, connection);
             session.send_greeting(&mut self.port, HELLO);
             self.probes.push(session);

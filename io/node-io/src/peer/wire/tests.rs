@@ -30,7 +30,6 @@ fn take_greeting_of_release_8(mut body: &[u8]) -> Option<Greeting> {
 
     // The remaining fields are optional, because earlier releases do not send them.
     let [features] = take(rest).unwrap_or_default();
-    greeting.takes_pieces = features & TAKES_PIECES != 0;
     greeting.is_learner = features & IS_LEARNER != 0;
     if let (Some(backup), Some(len)) = (take_option(rest), take(rest)) {
         let lineage = rest.split_off(..u16::from_le_bytes(len).into());
@@ -53,7 +52,6 @@ fn take_greeting_of_release_8(mut body: &[u8]) -> Option<Greeting> {
 fn ordinary() -> Greeting {
     let mut greeting = Greeting::new("kv", Some(ClusterId::new(7)), NodeId::new(3), 4);
     greeting.process = 5;
-    greeting.takes_pieces = true;
     greeting
 }
 

@@ -47,7 +47,7 @@ pub(super) fn text_of(lineage: &Lineage) -> String {
     String::from_utf8(file::load(&mut directory, "lineage").unwrap().unwrap()).unwrap()
 }
 
-pub(super) fn parse(text: &str) -> Lineage {
+pub(crate) fn parse(text: &str) -> Lineage {
     let mut directory = SimulatedDirectory::new();
     file::store(&mut directory, "lineage", text.as_bytes()).unwrap();
     Lineage::load(&mut directory).unwrap().unwrap()

@@ -40,7 +40,7 @@ fn a_lineage_keeps_4_kib_of_distinct_valid_addresses() {
         addresses: [&valid[..1], &skipped, &valid[1..]].concat(),
         last: (1, 1),
     };
-    let text = text_of(&Lineage::new(ClusterId::new(2), None, Some(predecessor)));
+    let text = text_of(&Lineage::propose(Some(predecessor)));
     let kept = text
         .lines()
         .filter_map(|line| line.strip_prefix("address "));
@@ -48,17 +48,14 @@ fn a_lineage_keeps_4_kib_of_distinct_valid_addresses() {
 }
 
 #[test]
-fn a_greeting_has_2_kib_of_neighbours_and_lists_the_address_of_a_successor() {
-    for (intent, is_listed) in [("as copy", false), ("as successor", true)] {
-        let mut lineage = with(intent);
-        // Each has a line of 32 bytes.
-        let neighbours = (0..70).map(|host| (ClusterId::new(5), format!("{host:02}:1")));
-        lineage.restore_federation(ClusterId::new(0xa), neighbours);
-        let pair = Pair::connect(&successor(2, (1, 9), lineage), &member(2, 2));
-        let text = text_of(pair.acceptor.peer().unwrap().own_lineage().unwrap());
-        assert_eq!(text.matches("neighbour").count(), 64);
-        assert_eq!(text.contains("host-9:1"), is_listed);
-    }
+fn a_greeting_has_2_kib_of_neighbours() {
+    let mut lineage = with("as successor");
+    // Each has a line of 32 bytes.
+    let neighbours = (0..70).map(|host| (ClusterId::new(5), format!("{host:02}:1")));
+    lineage.restore_federation(ClusterId::new(0xa), neighbours);
+    let pair = Pair::connect(&successor(2, (1, 9), lineage), &member(2, 2));
+    let text = text_of(pair.acceptor.peer().unwrap().own_lineage().unwrap());
+    assert_eq!(text.matches("neighbour").count(), 64);
 }
 
 #[test]

@@ -13,7 +13,6 @@ use super::decisions::parse;
 use super::{Pair, id, identity, member, remote, replaced_by, settings, successor};
 use crate::background::wait_until;
 use crate::net::UNRESOLVABLE;
-use crate::peer::handshake::hello;
 use crate::peer::tls::{Authority, secured};
 
 /// Runs the acceptor's end of a handshake that opens no connection.
@@ -117,28 +116,4 @@ fn a_successor_probes_neither_itself_nor_a_connected_member() {
     assert_eq!(peers.addresses_to_probe(), ["host-3:1"]);
     drop(pair);
     assert_eq!(peers.addresses_to_probe(), ["host-2:1", "host-3:1"]);
-}
-
-#[test]
-fn one_explicit_probe_follows_the_answer_of_a_replaced_node_that_has_not_stopped() {
-    for (intent, cluster, expected) in [
-        ("as successor", 1, true),
-        ("as successor", 7, false),
-        ("as copy", 1, false),
-        ("", 1, false),
-    ] {
-        let peers = successor(
-            2,
-            (1, 9),
-            parse(&format!("cluster 2\nreplaces 1\n{intent}")),
-        );
-        let now = Instant::now();
-        let next_probe = || Connection::probe(now, &peers, remote());
-        let is_explicit =
-            |probe: Connection| String::from_utf8_lossy(probe.poll_output()).contains("explicit");
-        // An answer has the format of a hello.
-        next_probe().handle_input(now, &hello(&member(cluster, 2), 1));
-        assert_eq!(is_explicit(next_probe()), expected, "{intent} {cluster}");
-        assert!(!is_explicit(next_probe()));
-    }
 }

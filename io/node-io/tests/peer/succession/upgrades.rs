@@ -68,7 +68,7 @@ fn a_recovery_that_knows_no_address_inherits_from_an_explicit_successor_of_relea
     for is_explicit in [false, true] {
         let (mut earlier, mut directory) = (super::lineage(2, 1), SimulatedDirectory::new());
         if is_explicit {
-            earlier.replace_explicitly();
+            earlier = super::explicit(&earlier);
         }
         earlier.store(&mut directory).unwrap();
 
@@ -91,7 +91,7 @@ fn only_a_member_at_an_old_address_makes_a_cluster_of_release_5_a_successor() {
         last: (2, 2),
     };
     let mut directory = SimulatedDirectory::new();
-    let earlier = Lineage::new(ClusterId::new(2), None, Some(at_old_address(1)));
+    let earlier = super::of_release_5(2, None, Some(at_old_address(1)));
     earlier.store(&mut directory).unwrap();
 
     for (member, is_successor) in [("old:1", true), ("new:1", false), ("", false)] {

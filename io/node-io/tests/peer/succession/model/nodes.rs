@@ -10,6 +10,7 @@ use node_io::testing::SimulatedDirectory;
 use super::super::decisions::{Reachable, parse, reviewed, text_of};
 use super::super::{Pair, id, identity, probe, settings};
 use super::ADDRESSES;
+use crate::peer::succession::{explicit, of_release_5};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rules {
@@ -221,7 +222,7 @@ impl Nodes {
         });
         let mut lineage = match self.rules {
             Rules::Shipping => Lineage::propose(predecessor).assign(cluster_id(cluster), None),
-            Rules::Release5 => Lineage::new(cluster_id(cluster), None, predecessor),
+            Rules::Release5 => of_release_5(cluster_id(cluster).value(), None, predecessor),
         };
         if let Some(earlier) = survivor.as_ref().and_then(|it| it.lineage.clone()) {
             let mut directory = SimulatedDirectory::new();
@@ -235,7 +236,7 @@ impl Nodes {
             (Flag::As(intent), Rules::Shipping) => claim.intent = Some(intent),
             (Flag::As(_), Rules::Release5) => return None,
             (Flag::Replace, Rules::Shipping) => claim.replace = Some(cluster_id(source)),
-            (Flag::Replace, Rules::Release5) => lineage.replace_explicitly(),
+            (Flag::Replace, Rules::Release5) => lineage = explicit(&lineage),
         }
         if self.rules == Rules::Shipping {
             lineage = self.decide(&lineage, &claim, witness)?;
