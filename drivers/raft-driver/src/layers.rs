@@ -30,7 +30,6 @@ const HOOK: &str = "crate::testing::refuse_to_block";
 /// The modules of `server`.
 const SERVER_PARTS: &[&str] = &[
     "sync",
-    "legacy",
     "link",
     "intent",
     "report",

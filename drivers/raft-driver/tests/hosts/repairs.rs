@@ -51,6 +51,22 @@ fn no_member_is_deleted_for_a_new_copy_unless_the_others_are_a_majority() {
 }
 
 #[test]
+fn a_host_that_has_never_heard_another_renews_only_one_member_at_a_time() {
+    let mut world = with_group(6, &[1, 2, 3, 4, 5]);
+    kill(&mut world, 6);
+    kill(&mut world, 5);
+    world.restart(5);
+    world.wait(|it| it.host(5).status().is_ready());
+    world.run_for(2 * SECOND);
+
+    // The finding for each call counts on the member that the other deletes.
+    let [first, second] = [1, 2].map(|id| world.host(5).move_member("a", id, id));
+    refuse(&mut world, second, "its members have just changed");
+    succeed(&mut world, first);
+    world.assert_holds(1, "a", 1..=3);
+}
+
+#[test]
 fn the_vote_of_an_old_disk_does_not_settle_the_slot_of_a_new_one() {
     let mut world = with_group(7, &[6, 7]);
     let disk = world.directory(7);

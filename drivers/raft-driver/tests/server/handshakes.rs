@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use raft_driver::NodeId;
-use raft_driver::server::{Builder, Transport as _, inspect};
+use raft_driver::server::{Builder, inspect};
 
 use super::cluster::{
-    Cluster, NAME, PREFIX, SETTINGS, Site, assert_says, copy_directory, push, status_when, stop_of,
-    wait_for,
+    Cluster, NAME, SETTINGS, Site, assert_says, copy_directory, push, status_when, stop_of,
 };
 use super::ledger::Ledger;
-use crate::log::{capture, has_line};
 
 fn three() -> Cluster {
     let cluster = Cluster::on(Site::addressed(), 3);
@@ -123,21 +120,4 @@ fn the_report_of_a_dead_leader_takes_the_place_of_the_election_timeout() {
         status.leader.is_some_and(|leader| leader.value() != 1)
     });
     push(&cluster[2], 4..=4);
-}
-
-#[slow]
-#[test]
-fn a_peer_without_a_handshake_is_refused_with_the_advice_of_a_full_stop() {
-    capture();
-    let cluster: Cluster = Cluster::on(Site::addressed(), 1);
-    // A frame of release 4 follows the FNV-1a hash of the cluster's name.
-    let step = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    let tag = format!("{PREFIX}-{NAME}").bytes().fold(0x811c_9dc5, step);
-    let mut old = cluster.site.switch().port(2, "port-2");
-    wait_for(|| {
-        old.send(NodeId::new(1), Some("port-1"), &tag.to_le_bytes());
-        old.flush();
-        has_line(&["without a handshake", "full stop"]).then_some(())
-    });
-    push(&cluster[1], 1..=1);
 }

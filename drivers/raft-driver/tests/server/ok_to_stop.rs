@@ -83,21 +83,20 @@ fn the_leader_may_not_stop_while_its_followers_do_not_reach_each_other() {
 }
 
 #[test]
-fn a_member_without_summaries_counts_at_the_leader_by_its_progress() {
+fn a_member_whose_summaries_do_not_arrive_is_not_relied_on() {
     const SUMMARY: u8 = 11;
-    let (mut cluster, [leader, follower, old]) = trio();
+    let (mut cluster, [leader, follower, silent]) = trio();
     cluster.run_for(SECOND);
-    cluster.drop_frames(old, SUMMARY);
+    cluster.drop_frames(silent, SUMMARY);
     cluster.run_for(3 * SECOND);
-    // Lost summaries are no sign of an earlier release, which needs an empty directory.
-    assert_blames(ask(&mut cluster, leader, leader), old);
-    cluster.wipe(old);
-    cluster.restart(old);
+    assert_blames(ask(&mut cluster, leader, leader), silent);
+
+    // Its new incarnation gets the whole log, and has never been heard.
+    cluster.wipe(silent);
+    cluster.restart(silent);
     cluster.run_for(5 * SECOND);
-    assert_eq!(ask(&mut cluster, leader, leader), Ok(()));
-    assert_blames(ask(&mut cluster, follower, leader), old);
-    cluster.kill(old);
-    assert_blames(ask(&mut cluster, leader, leader), old);
+    assert_blames(ask(&mut cluster, leader, leader), silent);
+    assert_blames(ask(&mut cluster, follower, leader), silent);
 }
 
 #[test]

@@ -72,20 +72,19 @@ fn a_slow_learner_delays_no_write() {
 }
 
 #[test]
-fn a_cluster_stays_at_seven_until_every_voter_has_said_that_it_holds_more() {
+fn an_eighth_member_is_added_while_a_voter_has_not_answered_this_leader() {
     let mut cluster = with_learners(7);
     (1..=3).for_each(|id| cluster.kill(id));
     (1..=2).for_each(|id| cluster.restart(id));
     cluster.join(8);
-    let refused = cluster.block_on(cluster.handle(1).add_learner(8, "learner"));
-    assert_eq!(refused, Err(Error::Refused(Refusal::TooManyMembers)));
-
-    // Node 3 replays the refused addition like the others, whatever it can hold.
-    cluster.restart(3);
-    cluster.run_for(2 * SECOND);
-    assert_eq!(cluster.handle(3).status().members.len(), 7);
-    let added = cluster.handle(3).add_learner(8, "learner");
+    let added = cluster.handle(1).add_learner(8, "learner");
     cluster.block_on(added).unwrap();
+
+    cluster.restart(3);
+    cluster.block_on(cluster.handle(8).execute(&())).unwrap();
+    let read = cluster.handle(3).read(|counter| counter.0);
+    assert_eq!(cluster.block_on(read), Ok(1));
+    assert_eq!(cluster.handle(3).status().members.len(), 8);
 }
 
 /// The sender and the receiver of each frame in two idle seconds. There are no pings here.

@@ -438,36 +438,6 @@ fn frequent_comparisons_do_not_prevent_snapshots() {
     cluster.block_on(cluster.handle(1).snapshot()).unwrap();
 }
 
-/// The summary of a ready member of release 8, which has hashed its state at `index`.
-fn summary_of_release_8(cluster: u64, index: u64) -> Vec<u8> {
-    let digest = (index, Some(7_u64), false);
-    let fields = (cluster, index, 0_u8, true, 0_u64, digest, false);
-    postcard::serialize_with_flavor(&fields, vec![11]).unwrap()
-}
-
-#[test]
-fn a_member_of_release_8_is_unchecked_and_holds_back_all_automatic_comparisons() {
-    let mut cluster = Cluster::new(3, |_| sum(0));
-    execute(&mut cluster, 1);
-    let status = cluster.handle(1).status();
-    cluster.kill(3);
-    cluster.run_for(3 * SECOND);
-    let index = cluster.block_on(cluster.handle(1).verify()).unwrap().index;
-    let summary = summary_of_release_8(status.cluster.unwrap().value(), index);
-    (1..=2).for_each(|id| cluster.inject(3, id, &summary));
-
-    execute(&mut cluster, 1);
-    cluster.run_for(MINUTE);
-    let status = cluster.handle(1).status();
-    let latest = status.verification.unwrap();
-    assert_eq!((latest.index, latest.unchecked.len()), (index, 1));
-    assert_eq!(status.alarms, []);
-
-    cluster.restart(3);
-    cluster.run_for(5 * SECOND);
-    assert!(is_unanimous(&cluster));
-}
-
 #[test]
 fn a_restarted_leader_is_ready_only_after_its_replay() {
     let mut cluster = Cluster::new(1, |_| sum(0));

@@ -112,7 +112,7 @@ fn under_hold_version_a_new_member_gets_the_log_and_a_warning_if_it_may_differ()
 
 #[test]
 fn an_older_program_gets_the_log_while_the_new_version_is_not_committed() {
-    // A member of an earlier release of the library sends no summary before it has the log.
+    // If the newcomer's summaries are lost, its version stays unknown.
     for is_silent in [false, true] {
         let mut cluster = Cluster::new(3, |_| Account::<0>::default());
         cluster.block_on(cluster.handle(1).execute(&5)).unwrap();

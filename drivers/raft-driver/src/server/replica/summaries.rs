@@ -7,10 +7,8 @@
 //! summary is accepted, because this node may have missed a promotion.
 //!
 //! A message is the byte [`KIND`], then a [`Summary`] encoded by postcard, then its fields
-//! `unheard`, `priority` and `announcement`. Release 8 takes any byte after `unheard` for the
-//! priority. So a missing priority is sent as zero, which never attracts the leadership. Release 3
-//! drops summaries and sends none, so a member without a summary may be down, or may run that
-//! release.
+//! `unheard`, `priority` and `announcement`. A missing priority is sent as zero, which never
+//! attracts the leadership.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -49,12 +47,12 @@ pub(super) struct Summary {
     payload_bytes_max: u64,
     /// The index of the latest digest of its state, or zero.
     pub(super) digested: u64,
-    /// Release 8 has its own kind of digest here. This release sends none, and ignores one.
+    /// It is always empty. It keeps its place, because release 9 decodes the fields by position.
     old_digest: (Option<u64>, bool),
     /// Whether it is computing a later digest.
     pub(super) is_digesting: bool,
     /// The set of members from which it has no current summary, or with which it could not connect
-    /// again because of the certificates. Each has one [bit](bit_of). Release 4 does not send this field.
+    /// again because of the certificates. Each has one [bit](bit_of).
     #[serde(skip)]
     pub(super) unheard: u64,
     /// Its priority for leadership, once it [has been ready for a while](super::preference).

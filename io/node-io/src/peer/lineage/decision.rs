@@ -108,8 +108,8 @@ impl Lineage {
     /// asks at all addresses of the old members. It stores nothing, so a dry run can call it.
     ///
     /// A decided lineage stays as it is, and nobody is asked. Only an inferred copy can still be
-    /// confirmed, or promoted to a successor. A lineage [without an intent](Self::new) from a
-    /// second recovery stays undecided until a claim states its intent.
+    /// confirmed, or promoted to a successor. A lineage that release 5 has stored in a second
+    /// recovery stays undecided until a claim states its intent.
     ///
     /// # Errors
     ///

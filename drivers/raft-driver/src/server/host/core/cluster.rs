@@ -418,9 +418,8 @@ impl Core {
             .slowdown
             .real()
             .saturating_add(self.request_pause());
-        let reads_plans = |host| self.peers.reads_plans(NodeId::new(host));
         let catalog = self.view.catalog.as_ref()?;
-        self.requests.poll_unsent(catalog, reads_plans, resend_at)
+        self.requests.poll_unsent(catalog, resend_at)
     }
 
     /// Proposes a request at this host's replica of the catalog, if that replica is a member

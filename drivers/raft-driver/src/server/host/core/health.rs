@@ -193,14 +193,12 @@ impl Core {
 
     /// Advances the checks that were called at this host.
     pub(super) fn review_checks(&mut self, link: &mut dyn Link) {
-        let answers_questions = |host| self.peers.reads_plans(NodeId::new(host));
         let context = ReviewContext {
             catalog: self.view.catalog.as_ref(),
             now: self.table.slowdown.real(),
             pause: self.request_pause(),
             start: self.peers.start,
             no_leader: self.no_leader(),
-            answers_questions: &answers_questions,
         };
         for action in self.checks.review(&context) {
             self.carry_out(action, link);
@@ -225,12 +223,7 @@ impl Core {
             return;
         };
         let timeout = self.request_pause().saturating_mul(3);
-        // Heartbeats have no flag for answering questions, but the releases that set the flag
-        // `reads_plans` all do.
-        let can_answer = |host| self.peers.reads_plans(host);
-        let finished = self
-            .inquiries
-            .review((catalog, &self.table), timeout, can_answer);
+        let finished = self.inquiries.review((catalog, &self.table), timeout);
         for ((to, call), findings) in finished {
             self.deliver(link, to, Message::Findings(call, findings));
         }

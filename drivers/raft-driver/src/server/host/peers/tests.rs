@@ -36,10 +36,10 @@ fn only_a_heartbeat_shows_with_which_directory_a_host_runs() {
 #[test]
 fn only_an_echo_shows_that_a_host_is_in_reach_or_empty() {
     let (mut first, mut second) = pair();
-    assert!(first.is_in_reach(FIRST) && first.reads_plans(FIRST) && !first.is_down(FIRST));
-    assert!(first.is_down(SECOND) && !first.reads_plans(SECOND));
+    assert!(first.is_in_reach(FIRST) && !first.is_down(FIRST));
+    assert!(first.is_down(SECOND));
     beat(&second, &mut first, None);
-    assert!(!first.is_down(SECOND) && first.reads_plans(SECOND));
+    assert!(!first.is_down(SECOND));
     assert_eq!(
         (first.is_in_reach(SECOND), first.empty_disk(SECOND)),
         (false, None)
