@@ -129,9 +129,9 @@ pub enum Refusal {
     Slow,
     /// It speaks the given, newer version of the protocol.
     Version(u8),
-    /// It runs a release before the previous one, or states none. Such a cluster upgrades with a
-    /// full stop.
-    Outdated,
+    /// It runs the given release, which is before the previous one. Releases up to 8 state none.
+    /// Such a cluster upgrades with a full stop.
+    Outdated(Option<u16>),
     /// It is a node of the given other program. A name `cluster-NAME` denotes a named cluster.
     Program(String),
     /// It belongs to another cluster.
@@ -185,11 +185,17 @@ impl fmt::Display for Refusal {
                 f,
                 "it speaks version {version} of the protocol; upgrade the older node"
             ),
-            Self::Outdated => write!(
-                f,
-                "it runs a release before {RELEASE_MIN}, which cannot work beside release \
-                 {RELEASE}; upgrade the cluster with a full stop"
-            ),
+            Self::Outdated(release) => {
+                match release {
+                    Some(release) => write!(f, "it runs release {release}")?,
+                    None => f.write_str("it runs release 8 or earlier")?,
+                }
+                write!(
+                    f,
+                    ", and a rolling upgrade to release {RELEASE} works only from release \
+                     {RELEASE_MIN}; upgrade the cluster with a full stop"
+                )
+            }
             Self::Program(name) => match name.strip_prefix("cluster-") {
                 Some(name) => write!(
                     f,

@@ -5,7 +5,7 @@
 
 use quorum::NodeId;
 
-use super::{Lineage, Refusal};
+use super::Lineage;
 use crate::{ClusterId, Identity, RELEASE};
 
 /// The oldest release that can be a peer of this one.
@@ -82,17 +82,11 @@ impl Greeting {
         self.identity.node
     }
 
-    /// Checks that the sender runs the previous release or a later one. Each connection does that
-    /// at the end of its handshake. A program needs it only if it acts on a hello before it accepts.
-    ///
-    /// # Errors
-    ///
-    /// [`Refusal::Outdated`].
-    pub fn check_release(&self) -> Result<(), Refusal> {
-        match self.release {
-            Some(RELEASE_MIN..) => Ok(()),
-            Some(_) | None => Err(Refusal::Outdated),
-        }
+    /// Whether the sender runs a release before the previous one, or states none. Each connection
+    /// refuses such a peer at the end of its handshake. A program has to ask only if it would act
+    /// on a hello before it accepts the dialer.
+    pub fn is_outdated(&self) -> bool {
+        self.release.is_none_or(|release| release < RELEASE_MIN)
     }
 }
 

@@ -50,7 +50,7 @@ fn a_peer_before_the_previous_release_is_refused_at_both_ends_and_told_of_the_fu
         let acceptor = dialled_by(release, &old, &own);
         let dialer = answered_by(release, &own, &old);
         for end in [&acceptor, &dialer] {
-            assert_eq!(end.closed(), Some(&Refusal::Outdated.into()));
+            assert_eq!(end.closed(), Some(&Refusal::Outdated(release).into()));
         }
         assert!(String::from_utf8_lossy(acceptor.poll_output()).contains("full stop"));
         assert!(dialer.poll_output().is_empty(), "a ping would accept it");

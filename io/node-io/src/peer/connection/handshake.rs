@@ -29,7 +29,7 @@ impl Connection {
         let (Phase::Asked, Some(peer)) = (self.phase, &self.peer) else {
             return;
         };
-        if let Err(refusal) = peer.check_release() {
+        if let Err(refusal) = check_release(peer) {
             return self.close_on_error(now, Err(refusal.into()));
         }
         let to = Some(peer.node());
@@ -199,7 +199,7 @@ impl Connection {
         }
         self.channel.verify_node(found)?;
         self.peers.state().check_greeting(&answer)?;
-        answer.check_release()?;
+        check_release(&answer)?;
         self.peer = Some(answer);
         self.open()?;
         // The first ping tells the acceptor that its answer has passed the checks.
@@ -233,6 +233,14 @@ impl Connection {
         };
         self.channel.send(&bytes);
     }
+}
+
+/// The last check of a handshake, at both ends.
+fn check_release(peer: &Greeting) -> Result<(), Refusal> {
+    if peer.is_outdated() {
+        return Err(Refusal::Outdated(peer.release));
+    }
+    Ok(())
 }
 
 /// Shortens a peer's text and escapes its control characters, so that it cannot forge log lines.
