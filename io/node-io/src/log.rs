@@ -8,8 +8,16 @@
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log {
-    ($level:ident, $($event:tt)+) => {{
-        let log = ::std::panic::AssertUnwindSafe(|| ::tracing::$level!($($event)+));
+    (trace, $($event:tt)+) => { $crate::log!(@TRACE, $($event)+) };
+    (debug, $($event:tt)+) => { $crate::log!(@DEBUG, $($event)+) };
+    (info, $($event:tt)+) => { $crate::log!(@INFO, $($event)+) };
+    (warn, $($event:tt)+) => { $crate::log!(@WARN, $($event)+) };
+    (error, $($event:tt)+) => { $crate::log!(@ERROR, $($event)+) };
+    // Clippy rejects tracing's macros for the levels even here, so this takes `event!`.
+    (@$level:ident, $($event:tt)+) => {{
+        let log = ::std::panic::AssertUnwindSafe(|| {
+            ::tracing::event!(::tracing::Level::$level, $($event)+)
+        });
         let _ = ::std::panic::catch_unwind(log);
     }};
 }

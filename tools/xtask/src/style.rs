@@ -8,7 +8,6 @@ mod example_loops;
 mod extremes;
 mod foreign_source;
 mod length;
-mod logs;
 mod no_panic;
 mod secrets;
 mod seeds;
@@ -81,7 +80,6 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(extremes::check(&files, &CORE_CRATES));
     findings.extend(advice::check(&files));
     findings.extend(example_loops::check(&files));
-    findings.extend(logs::check(&files));
     findings.extend(secrets::check(&files));
     findings.extend(seeds::check(&files));
     findings.extend(selections::check(&files)?);

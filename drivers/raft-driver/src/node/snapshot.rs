@@ -458,7 +458,7 @@ where
     #[inline(never)]
     fn pause(&mut self, notice: Notice) {
         #[cfg(feature = "std")]
-        tracing::warn!("{notice}");
+        node_io::log!(warn, "{notice}");
         let micros = self
             .retry_interval()
             .as_micros()

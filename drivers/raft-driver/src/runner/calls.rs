@@ -232,7 +232,7 @@ fn log(event: Event) {
     #[cfg(all(feature = "defmt", target_os = "none"))]
     defmt::info!("raft: {}", event);
     #[cfg(feature = "std")]
-    tracing::info!(?event);
+    node_io::log!(info, ?event);
 }
 
 /// The progress of the call in a slot.

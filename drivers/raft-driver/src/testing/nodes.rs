@@ -290,7 +290,7 @@ impl SimulatedNode {
                 pending.job
             });
             if let Err(error) = replica.close_journal(jobs) {
-                tracing::warn!("the journal was not closed: {error}");
+                node_io::log!(warn, "the journal was not closed: {error}");
             }
         } else {
             drop((replica, pending_jobs));

@@ -5,7 +5,7 @@
 
 use anyhow::{Context as _, Result};
 
-use super::{File, advice, logs, secrets, sockets, text_of};
+use super::{File, advice, secrets, sockets, text_of};
 use crate::ignored;
 use crate::soak::stations::NOT_SOAKED;
 
@@ -16,8 +16,6 @@ const ATTRIBUTES: &str = ".gitattributes";
 pub(super) fn check(files: &[File]) -> Result<Vec<String>> {
     let mut paths = Vec::from_iter(ignored::selections().iter().map(|it| it.folder));
     paths.extend(advice::TOOLS);
-    paths.extend(logs::CHECKED);
-    paths.extend(logs::EXEMPT);
     paths.extend(sockets::EXEMPT);
     paths.extend(NOT_SOAKED);
     paths.extend([secrets::PEM_READER, PROFILES, WRAPPER, ATTRIBUTES]);
