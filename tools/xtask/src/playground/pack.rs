@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 
 use crate::tools;
 
@@ -34,7 +35,7 @@ pub(super) fn page(directory: &Path, world: &Path) -> Result<String> {
                 ""
             };
             let start = WORLD.trim_end_matches('>');
-            page += &format!("{start}{packed}>{}{rest}", base64(&bytes));
+            page += &format!("{start}{packed}>{}{rest}", BASE64_STANDARD.encode(bytes));
         } else {
             page += line;
         }
@@ -49,7 +50,7 @@ fn import_map(directory: &Path) -> Result<serde_json::Value> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if let Some(name) = entry.file_name().to_string_lossy().strip_suffix(".js") {
-            let text = base64(&fs::read(entry.path())?);
+            let text = BASE64_STANDARD.encode(fs::read(entry.path())?);
             let url = format!("data:text/javascript;base64,{text}");
             imports.insert(name.into(), url.into());
         }
@@ -71,39 +72,9 @@ fn packed(file: &Path) -> Result<(Vec<u8>, bool)> {
     Ok((output.stdout, true))
 }
 
-/// Bytes as text, [RFC 4648, section 4](https://www.rfc-editor.org/rfc/rfc4648#section-4).
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for group in bytes.chunks(3) {
-        let byte = |place: usize| u32::from(group.get(place).copied().unwrap_or(0));
-        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-        for digit in 0..4 {
-            text.push(match digit <= group.len() {
-                true => char::from(DIGITS[(bits >> (18 - 6 * digit) & 63) as usize]),
-                false => '=',
-            });
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn base64_is_that_of_the_standard() {
-        for (bytes, text) in [
-            ("", ""),
-            ("f", "Zg=="),
-            ("fo", "Zm8="),
-            ("foo", "Zm9v"),
-            ("foobar", "Zm9vYmFy"),
-        ] {
-            assert_eq!(base64(bytes.as_bytes()), text);
-        }
-    }
 
     #[test]
     fn page_holds_what_it_names() {
