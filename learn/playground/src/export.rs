@@ -7,7 +7,7 @@ use simulator::world::trace::Verbosity;
 
 use crate::Play;
 use crate::action::Deed;
-use crate::film::{EXPORTED, NO_WRITE, WRITES};
+use crate::film::{EXPORTED, NO_WRITE, WRITES, checksum};
 use crate::link;
 use crate::play::Fate;
 use crate::scenario::{Kind, Story};
@@ -54,6 +54,10 @@ impl Play {
         }
         lacks.extend(self.omissions(&cut).map(String::from));
         scenario.about.extend(lacks.iter().cloned());
+        // It ends the header, so a copy that lacks only its beginning is refused too.
+        scenario
+            .about
+            .push(checksum::comment(&scenario.to_string()));
         let text = scenario.to_string();
         if !link::holds(&text) {
             lacks.push("This trace is too long to be watched on this page.".into());

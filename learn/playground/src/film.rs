@@ -4,6 +4,7 @@
 //! simultaneous events are shown one after another. The ticks of a playback are thus not the
 //! times of its run, and the page shows steps in their place.
 
+pub(crate) mod checksum;
 mod read;
 mod trace;
 

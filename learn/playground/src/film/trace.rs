@@ -3,7 +3,7 @@
 use simulator::scenario::{Expected, Played, Scenario};
 use simulator::world::decision::Decision;
 
-use super::{Change, EXPORTED, read};
+use super::{Change, EXPORTED, checksum, read};
 use crate::link;
 use crate::play::TICKS_MAX;
 
@@ -35,6 +35,7 @@ impl Trace {
         if !link::holds(text) {
             return Err(TOO_LONG.into());
         }
+        checksum::check(text)?;
         check_end(text)?;
         let (scenario, lines) = Scenario::parse_strictly(text).map_err(|it| it.to_string())?;
         let has_hosts = |line: &str| line.to_ascii_lowercase().contains("hosts ");

@@ -1,5 +1,6 @@
 //! Tests the behaviour that the page relies on, without a browser.
 
+mod checksums;
 mod links;
 mod one_path;
 mod sentences;

@@ -11,6 +11,13 @@ fn export(link: &str) -> (String, String) {
     (words(&export["text"]), words(&export["lacks"]))
 }
 
+/// The text of a link's trace, without the checksum that forbids edits.
+fn editable(link: &str) -> String {
+    let (text, _) = export(link);
+    let lines = text.split_inclusive('\n');
+    lines.filter(|line| !line.contains("checksum")).collect()
+}
+
 /// The last moment of a trace.
 fn watch(text: &str) -> Value {
     let mut play = Play::default();
@@ -21,7 +28,7 @@ fn watch(text: &str) -> Value {
 
 #[test]
 fn a_trace_that_cannot_be_played_is_refused_with_its_cause_and_the_run_stays() {
-    let (text, _) = export("5.7~100w@900");
+    let text = editable("5.7~100w@900");
     let (_, steps) = text.split_once("\n\n").unwrap();
     let mut play = open("3.2~100w@900");
     for (text, cause) in [
@@ -97,7 +104,7 @@ fn the_link_of_a_trace_opens_it_at_the_same_moment() {
 
 #[test]
 fn a_recorded_trace_names_only_its_own_hosts() {
-    let (text, _) = export("5.7~100w@900");
+    let text = editable("5.7~100w@900");
     let number = text.lines().count() + 1;
     for line in [
         "partition n1 | n7",
@@ -156,7 +163,7 @@ fn a_learner_is_not_said_to_be_outside_the_group() {
 
 #[test]
 fn an_export_that_is_cut_short_is_refused_unless_its_first_line_is_deleted() {
-    let (text, _) = export("3.1~100w@900");
+    let text = editable("3.1~100w@900");
     let (header, rest) = text.split_once('\n').unwrap();
     let mut play = Play::default();
     for len in header.len()..text.trim_end().len() {

@@ -2,6 +2,7 @@
 const assert = require('node:assert/strict');
 
 const RELEASE_8 = '5.7~541w~1099x1~3958w@5433!130a71';
+const CHECKSUM = /^# Playground checksum: .*\n/m;
 
 module.exports = {
   async 'a damaged link is refused, and one that was mailed is read'(visitor) {
@@ -22,7 +23,7 @@ module.exports = {
 
   async 'a wrong trace is refused in its dialog'(visitor) {
     await visitor.open(RELEASE_8);
-    const [run, trace] = [await visitor.picture(), await visitor.exportTrace()];
+    const [run, trace] = [await visitor.picture(), (await visitor.exportTrace()).replace(CHECKSUM, '')];
     for (const [text, cause] of [
       [trace.replace('heartbeat 50ms', 'heartbeat 500ms'), /heartbeat/],
       [trace + 'frame 20', /frame/],
@@ -37,6 +38,19 @@ module.exports = {
     await visitor.press('Escape');
     await visitor.go(5433);
     assert.deepEqual(await visitor.picture(), run);
+  },
+
+  async 'a changed export is refused, unless its checksum is deleted'(visitor) {
+    await visitor.open('5.7~1100d12~1700w~3800w@4700');
+    const [run, trace] = [await visitor.picture(), await visitor.exportTrace()];
+    const uncut = trace.replace(/^.* cut .*\n/gm, '');
+    for (const text of [uncut, trace.split('\n').toSpliced(137, 21).join('\n'), trace + trace]) {
+      await visitor.importTrace(text);
+      assert.match(await visitor.text('#tale-notice'), /refused.*delete the line “# Playground checksum/);
+      assert.deepEqual(await visitor.picture(), run);
+    }
+    await visitor.importTrace(uncut.replace(CHECKSUM, ''));
+    assert.match(await visitor.text('#clock'), /^step/);
   },
 
   async 'a panic of the simulator leaves the run as it was'(visitor) {
