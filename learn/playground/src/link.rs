@@ -21,8 +21,9 @@ const UNSEALED: &str = "This link lacks its end, so it was cut short or written 
     What you see may not be what its sender saw.";
 const FOREIGN: &str = "This link was made with another version of the code. \
     What you see may not be what its sender saw.";
-const SIMULTANEOUS: &str = "This link was made with release 8 and has several actions at one \
-    moment. Its sender may have seen them take effect in another order.";
+/// A link that has lost exactly its checksum cannot be told from one of release 8.
+const SIMULTANEOUS: &str = "This link lacks its checksum, so it was cut short or made with \
+    release 8. Release 8 may have shown several actions at one moment in another order.";
 
 /// A link that was read whole.
 #[derive(Debug)]

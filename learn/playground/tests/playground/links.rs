@@ -93,6 +93,12 @@ fn a_link_of_release_8_opens_and_says_where_its_run_may_differ() {
 }
 
 #[test]
+fn a_link_that_has_lost_its_checksum_is_said_to_be_cut_short() {
+    let notice = notice(&without_checksum("5.7~100a1~100i1@6166"));
+    assert!(notice.contains("cut short"), "{notice}");
+}
+
+#[test]
 fn a_link_to_the_first_moment_names_it() {
     let mut play = open("5.7");
     assert!(link_of(&mut play).starts_with("5.7@0!"));
