@@ -14,6 +14,11 @@ function watch(number) {
   change('watch ' + number, number);
   run(true);
 }
+/* Lets a button say what came of a click, until its label returns. */
+function flash(button, words, label) {
+  write(button, words);
+  setTimeout(() => write(button, label), 1500);
+}
 
 export function offerSituations() {
   tell('situations').forEach(([name], i) => {
@@ -48,8 +53,7 @@ export function wireButtons() {
   $('when').oninput = (event) => seek(Number(event.target.value));
   $('share').onclick = async () => {
     const url = location.href.split('#')[0] + '#' + tell('link ' + state.now);
-    try { await navigator.clipboard.writeText(url); write($('share'), 'Copied'); } catch { prompt('The link', url); }
-    setTimeout(() => write($('share'), 'Copy link'), 1500);
+    try { await navigator.clipboard.writeText(url); flash($('share'), 'Copied', 'Copy link'); } catch { prompt('The link', url); }
   };
   for (const input of document.querySelectorAll('[name=tool]')) input.onchange = () => show();
 }
@@ -62,7 +66,10 @@ export function wireTraces() {
     write($('tale-notice'), trace.refused ?? trace.lacks);
     $('tales').showModal();
   };
-  $('tale-copy').onclick = () => { $('tale-text').select(); document.execCommand('copy'); };
+  $('tale-copy').onclick = () => {
+    $('tale-text').select();
+    flash($('tale-copy'), document.execCommand('copy') ? 'Copied' : 'Not copied', 'Copy');
+  };
   $('tale-watch').onclick = () => {
     if (!begin('import ' + $('tale-text').value)) {
       write($('tale-notice'), refusal);

@@ -22,8 +22,8 @@ const TOOLS = {
 let size = 0, nodes = [], links = [], posts = [], places = [], layer;
 
 const isAlone = (i) => state.cuts.filter((cut) => cut.includes(i)).length === 2 * (size - 1);
-const tool = (i) => state.film ? ['', ''] : TOOLS[document.querySelector('[name=tool]:checked').value](state.nodes[i], i);
-export function use(i) { if (!state.film) act(tool(i)[0] + (i + 1)); }
+const tool = (i) => TOOLS[document.querySelector('[name=tool]:checked').value](state.nodes[i], i);
+export function use(i) { act(tool(i)[0] + (i + 1)); }
 
 function button(group, deed) {
   group.setAttribute('tabindex', 0);
@@ -65,7 +65,7 @@ export function build() {
     const [dx, dy] = [(x2 - x1) * part, (y2 - y1) * part];
     for (const kind of ['seen', 'hit']) el('line', { class: kind, x1: x1 + dx, y1: y1 + dy, x2: x2 - dx, y2: y2 - dy }, group);
     const mark = el('text', { x: (x1 + x2) / 2, y: (y1 + y2) / 2, 'aria-hidden': true }, group);
-    button(group, () => state.film || act((group.classList.contains('cut') ? 'm' : 'c') + (a + 1) + (b + 1)));
+    button(group, () => act((group.classList.contains('cut') ? 'm' : 'c') + (a + 1) + (b + 1)));
     links.push({ a, b, group, mark });
   }
   layer = el('g', {}, ring);
@@ -85,7 +85,7 @@ function drawNode(node, i) {
   write(card.term, term);
   const left = node.role && node.role < 4 && !node.paused ? Math.min((node.patience || 0) / 3000, 1) : 0;
   set(card.patience, 'stroke-dasharray', `${(left * card.round).toFixed(1)} ${card.round.toFixed(1)}`);
-  const does = tool(i)[1];
+  const does = state.film ? '' : tool(i)[1];
   set(card.group, 'aria-disabled', !does);
   set(card.group, 'aria-label', `Node ${i + 1}, ${words}${term && ', ' + term}${does && ': ' + does}`);
 }

@@ -35,7 +35,8 @@ export function drawRings() {
     `<tr style="--c:var(--t${node})"><th scope="row">Node ${node}</th><td><i style="width:${share / 10}%"></i></td><td>${PERCENT(share)}</td></tr>`).join(''));
   for (const button of $('ring-nodes').children) set(button, 'aria-pressed', there.includes(button.textContent));
   const node = [...there + before].find((node) => !(there.includes(node) && before.includes(node)));
-  write($('moved'), there === before ? 'No node has joined or left yet.'
+  const still = there.length === 1 ? `Node ${there} stays, because the keys need at least one node.` : 'No node has joined or left yet.';
+  write($('moved'), there === before ? still
     : `Node ${node} ${there.includes(node) ? 'joined' : 'left'}: ${PERCENT(rings.moved)} of the keys move. With hash % nodes it would be ${PERCENT(rings.remainder)}.`);
 }
 export function wireRings() {
@@ -45,7 +46,7 @@ export function wireRings() {
     button.style.setProperty('--c', `var(--t${node})`);
     button.onclick = () => {
       const now = there.includes(node) ? there.replace(node, '') : [...there + node].sort().join('');
-      if (now) [before, there] = [there, now];
+      [before, there] = [there, now || there];
       drawRings();
     };
     $('ring-nodes').append(button);

@@ -169,6 +169,10 @@ pub(crate) trait Group {
     fn hand_over(&mut self, _to: usize) -> Result<bool, Broken> {
         Ok(false)
     }
+    /// The node to which the leader is transferring leadership.
+    fn transfer_target(&self) -> Option<usize> {
+        None
+    }
     fn step_clock(&mut self, _node: usize, _micros: i64) {}
     fn compact(&mut self, _node: usize) -> Result<bool, Broken> {
         Ok(false)

@@ -16,6 +16,7 @@ mod json;
 mod link;
 mod news;
 mod paxos;
+mod pending;
 mod perform;
 mod play;
 mod raft;

@@ -3,7 +3,7 @@
 use crate::Play;
 use crate::action::Deed;
 use crate::group::{Answer, Broken, Place, Role, Written};
-use crate::play::Fate;
+use crate::play::{Client, Fate, Wish};
 use crate::scenario::Kind;
 
 /// Lists nodes as in `1, 2 and 3`.
@@ -37,7 +37,7 @@ impl Play {
         }
         for Written { node, label, place } in self.group.take_writes() {
             self.say(format!("A client writes {label} at node {}.", node + 1));
-            self.wish(label, Some(node), Fate::Waits(place));
+            self.wish(Client::Single, label, Some(node), Fate::Waits(place));
         }
         let seen = self.flights.len();
         self.group.take_flights(&mut self.flights);
@@ -51,6 +51,7 @@ impl Play {
         self.look_at_leaders();
         self.look_at_members();
         self.look_at_wishes();
+        self.look_at_pending();
     }
 
     fn look_at(&mut self, node: usize) {
@@ -133,21 +134,30 @@ impl Play {
             }
         }
         for number in recent..self.wishes.len() {
-            if let Fate::Asked(question) = self.wishes[number].fate {
-                let node = self.wishes[number].node;
-                let is_off = |node| self.group.look(node).role == Role::Off;
-                self.wishes[number].fate = match self.group.answer(question) {
-                    // A node that loses power forgets what it was asked.
-                    Answer::Waits if node.is_some_and(is_off) => Fate::Refused,
-                    Answer::Waits => continue,
-                    Answer::Failed => Fate::Refused,
-                    Answer::UpTo(index) => {
-                        let after = self.now - self.wishes[number].at;
-                        Fate::Saw(self.latest(index), after)
-                    }
-                };
+            if let Wish {
+                fate: Fate::Asked(question),
+                node: Some(node),
+                ..
+            } = self.wishes[number]
+            {
+                self.look_at_read(number, node, question);
             }
         }
+    }
+
+    /// Says what became of a read, once it is known.
+    fn look_at_read(&mut self, number: usize, node: usize, question: u64) {
+        let (outcome, fate) = match self.group.answer(question) {
+            Answer::Waits if self.group.look(node).role != Role::Off => return,
+            // A node that loses power forgets what it was asked.
+            Answer::Waits | Answer::Failed => ("has failed".into(), Fate::Refused),
+            Answer::UpTo(index) => {
+                let (seen, after) = (self.latest(index), self.now - self.wishes[number].at);
+                (format!("sees {seen}"), Fate::Saw(seen, after))
+            }
+        };
+        self.say(format!("The read at node {} {outcome}.", node + 1));
+        self.wishes[number].fate = fate;
     }
 
     /// Says what became of a write, once it is known.
@@ -163,7 +173,7 @@ impl Play {
                 format!("{label} is lost. Its client was never told that it had been written.")
             }
         };
-        if self.steady.is_none() {
+        if self.steady.is_none() || self.wishes[number].client == Client::Single {
             self.say(words);
         }
         self.wishes[number].fate = match is_there {

@@ -2,9 +2,10 @@
 
 use crate::Play;
 use crate::action::{self, BROKEN, Deed};
-use crate::group::{Broken, Role};
+use crate::group::Role;
 use crate::news::names;
-use crate::play::{Fate, Wish};
+use crate::pending::Goal;
+use crate::play::{Client, Fate, Wish};
 
 /// Half a second.
 const PAUSE: u64 = 5_000;
@@ -25,7 +26,8 @@ impl Play {
                 self.group.start(node);
                 format!("Node {} starts with what its disk has.", node + 1)
             }
-            Deed::Crash(_) | Deed::Start(_) => return,
+            Deed::Crash(node) => format!("Node {} is already off.", node + 1),
+            Deed::Start(node) => format!("Node {} is already on.", node + 1),
             Deed::Cut(a, b) => {
                 self.join(1 << a, 1 << b, false);
                 format!("The link between nodes {} and {} is cut.", a + 1, b + 1)
@@ -58,17 +60,17 @@ impl Play {
                 format!("The clock of node {} jumps an hour ahead.", node + 1)
             }
             Deed::Write(node) => match node.or_else(|| self.group.leader()) {
-                Some(node) => return self.write(node),
+                Some(node) => return self.write(node, Client::Single),
                 None => {
                     let label = self.label();
-                    self.wish(label, None, Fate::Refused);
+                    self.wish(Client::Single, label, None, Fate::Refused);
                     "A client wants to write, but there is no leader.".into()
                 }
             },
             Deed::Read(node) => match node.or_else(|| self.group.leader()) {
                 Some(node) => return self.read(node),
                 None => {
-                    self.wish(String::new(), None, Fate::Refused);
+                    self.wish(Client::Single, String::new(), None, Fate::Refused);
                     "A client wants to read, but there is no leader.".into()
                 }
             },
@@ -78,47 +80,18 @@ impl Play {
             Deed::Snapshot(node) if is_paused(node) => {
                 format!("Node {} makes no snapshot: it is paused.", node + 1)
             }
-            Deed::Snapshot(node) => {
-                let made = self.group.compact(node);
-                match self.has_begun(made) {
-                    true => format!(
-                        "Node {} makes a snapshot and drops the log before it.",
-                        node + 1
-                    ),
-                    false => format!("Node {} makes no new snapshot now.", node + 1),
-                }
-            }
+            Deed::Snapshot(node) => return self.snapshot(node),
             Deed::Remove(_) | Deed::Admit(_) if is_leader_paused => {
                 "The leader does not change the membership: it is paused.".into()
             }
-            Deed::Remove(node) | Deed::Admit(node) => {
-                let is_member = matches!(deed, Deed::Admit(_));
-                let begun = self.group.change(node, is_member);
-                match (self.has_begun(begun), is_member) {
-                    (false, _) if self.group.leader().is_none() => {
-                        "The membership cannot change without a leader.".into()
-                    }
-                    (false, _) => "The leader refuses this change of the membership now.".into(),
-                    (_, true) => format!("The leader is told to add node {}.", node + 1),
-                    (_, false) => format!("The leader is told to remove node {}.", node + 1),
-                }
-            }
+            Deed::Remove(node) | Deed::Admit(node) => return self.change(node, deed),
             Deed::Lead(_) if is_leader_paused => {
                 "The leader does not transfer leadership: it is paused.".into()
             }
             Deed::Lead(node) if is_paused(node) => {
                 format!("Node {} cannot take over: it is paused.", node + 1)
             }
-            Deed::Lead(node) => {
-                let begun = self.group.hand_over(node);
-                match self.has_begun(begun) {
-                    true => format!(
-                        "The leader is told to transfer leadership to node {}.",
-                        node + 1
-                    ),
-                    false => format!("Node {} cannot take over now.", node + 1),
-                }
-            }
+            Deed::Lead(node) => return self.transfer(node),
             Deed::Break(number) => {
                 self.group.sabotage(number);
                 self.broken = number;
@@ -136,11 +109,47 @@ impl Play {
         self.look();
     }
 
-    /// Notes the result of an operation. Returns false if the group has declined it.
-    fn has_begun(&mut self, result: Result<bool, Broken>) -> bool {
-        let has_begun = !matches!(result, Ok(false));
-        self.note(result);
-        has_begun
+    fn snapshot(&mut self, node: usize) {
+        let (made, number) = (self.group.compact(node), node + 1);
+        self.say(match made {
+            Ok(false) => format!("Node {number} makes no new snapshot now."),
+            Ok(true) | Err(_) => {
+                format!("Node {number} makes a snapshot and drops the log before it.")
+            }
+        });
+        self.note(made);
+    }
+
+    /// Removes a node from the group, or adds it.
+    fn change(&mut self, node: usize, deed: Deed) {
+        let (is_member, number) = (deed == Deed::Admit(node), node + 1);
+        let begun = self.group.change(node, is_member);
+        let words = match begun {
+            Ok(false) if self.group.leader().is_none() => {
+                "The membership cannot change without a leader.".into()
+            }
+            Ok(false) => "The leader refuses this change of the membership now.".into(),
+            Ok(true) | Err(_) if is_member => format!("The leader is told to add node {number}."),
+            Ok(true) | Err(_) => {
+                self.follow(Goal::Removal(node));
+                format!("The leader is told to remove node {number}.")
+            }
+        };
+        self.say(words);
+        self.note(begun);
+    }
+
+    fn transfer(&mut self, node: usize) {
+        let (begun, number) = (self.group.hand_over(node), node + 1);
+        let words = match begun {
+            Ok(false) => format!("Node {number} cannot take over now."),
+            Ok(true) | Err(_) => {
+                self.follow(Goal::Transfer(node));
+                format!("The leader is told to transfer leadership to node {number}.")
+            }
+        };
+        self.say(words);
+        self.note(begun);
     }
 
     fn pause(&mut self, node: usize) -> String {
@@ -175,25 +184,26 @@ impl Play {
         action::label(writes.count())
     }
 
-    pub(crate) fn wish(&mut self, label: String, node: Option<usize>, fate: Fate) {
+    pub(crate) fn wish(&mut self, client: Client, label: String, node: Option<usize>, fate: Fate) {
         self.wishes.push(Wish {
             label,
             at: self.now,
             node,
             fate,
             is_remarked: false,
+            client,
         });
     }
 
     /// Submits a client write at `node`, with the next label as its value.
-    pub(crate) fn write(&mut self, node: usize) {
+    pub(crate) fn write(&mut self, node: usize, client: Client) {
         let label = self.label();
         let proposed = match self.group.is_paused(node) {
             true => Ok(None),
             false => self.group.propose(node, &label),
         };
         let place = proposed.as_ref().ok().copied().flatten();
-        if self.steady.is_none() {
+        if client == Client::Single {
             let words = match place {
                 Some(_) => format!("A client writes {label} at node {}.", node + 1),
                 None => format!(
@@ -204,7 +214,12 @@ impl Play {
             };
             self.say(words);
         }
-        self.wish(label, Some(node), place.map_or(Fate::Refused, Fate::Waits));
+        self.wish(
+            client,
+            label,
+            Some(node),
+            place.map_or(Fate::Refused, Fate::Waits),
+        );
         self.note(proposed);
     }
 
@@ -230,7 +245,7 @@ impl Play {
         };
         self.say(words);
         let fate = number.map_or(Fate::Refused, Fate::Asked);
-        self.wish(String::new(), Some(node), fate);
+        self.wish(Client::Single, String::new(), Some(node), fate);
         self.note(asked);
     }
 }

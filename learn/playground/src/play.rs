@@ -4,6 +4,7 @@ use crate::action::Deed;
 use crate::film::Film;
 use crate::group::{Broken, Flight, Group, Look, Place};
 use crate::paxos::PaxosGroup;
+use crate::pending::Pending;
 use crate::raft::RaftGroup;
 use crate::scenario::{DEEDS_MAX, Kind, Story};
 
@@ -31,6 +32,15 @@ pub(crate) enum Fate {
     Saw(String, u64),
 }
 
+/// Where a request comes from.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Client {
+    /// An action, or a line of a trace. Its outcome always gets a sentence.
+    Single,
+    /// The clients that write all the time. Their sentences would crowd out all others.
+    Steady,
+}
+
 /// A client request.
 #[derive(Debug)]
 pub(crate) struct Wish {
@@ -41,6 +51,7 @@ pub(crate) struct Wish {
     pub(crate) fate: Fate,
     /// Whether the visitor was told why it stays undecided under a later leader.
     pub(crate) is_remarked: bool,
+    pub(crate) client: Client,
 }
 
 /// A running scenario.
@@ -66,6 +77,7 @@ pub struct Play {
     /// How many nodes believe to lead.
     pub(crate) leaders: usize,
     pub(crate) wishes: Vec<Wish>,
+    pub(crate) pending: Vec<Pending>,
     pub(crate) news: Vec<(u64, String)>,
     pub(crate) ended: Option<Broken>,
     /// How the run may differ from the link or the trace that it was made from.
@@ -111,6 +123,7 @@ impl Play {
             lasts: vec![u64::MAX; nodes],
             leaders: 1,
             wishes: Vec::new(),
+            pending: Vec::new(),
             news: Vec::new(),
             ended: None,
             notices: Vec::new(),
@@ -215,7 +228,7 @@ impl Play {
                 return;
             }
             if let Some(leader) = self.group.leader() {
-                self.write(leader);
+                self.write(leader, Client::Steady);
             }
         }
         self.let_happen(time);

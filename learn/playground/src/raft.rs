@@ -8,6 +8,7 @@ use simulator::stage::{Setting, Stage};
 use simulator::world::clients::Outcome;
 use simulator::world::clock::Moment;
 use simulator::world::decision::FrameKind;
+use simulator::world::host;
 use simulator::world::swarm::FRAME_BYTES_MAX;
 
 use crate::action::BROKEN;
@@ -287,6 +288,11 @@ impl Group for RaftGroup {
             }
             Some(_) | None => Ok(false),
         }
+    }
+
+    fn transfer_target(&self) -> Option<usize> {
+        let target = self.stage.machine(self.leader()?)?.transferring_to()?;
+        (0..self.nodes).find(|node| host::node(*node) == target)
     }
 
     fn step_clock(&mut self, node: usize, micros: i64) {

@@ -3,6 +3,7 @@
 mod checksums;
 mod links;
 mod one_path;
+mod outcomes;
 mod sentences;
 mod traces;
 

@@ -17,6 +17,40 @@ module.exports = {
     assert.doesNotMatch(await visitor.text('#news'), /clock|paused/);
   },
 
+  async 'a transfer to a node that is off is said to have failed'(visitor) {
+    await visitor.open('5.7~500x3~600t3~700w@6000');
+    assert.match(await visitor.text('#news li >> nth=-1'), /transfer .* has failed/);
+  },
+
+  async 'the last node of the placement says why it stays'(visitor) {
+    await visitor.open('rings');
+    for (const place of [0, 1, 2, 3]) await visitor.click(`#ring-nodes button >> nth=${place}`);
+    assert.match(await visitor.text('#moved'), /^Node 4 stays, because/);
+    assert.match(await visitor.text('#circle'), /Nothing moves/);
+  },
+
+  async 'a click on a node of a trace says that nothing happens'(visitor) {
+    await visitor.open('');
+    await visitor.importTrace(await visitor.exportTrace());
+    await visitor.clickNode(1);
+    assert.match(await visitor.text('#notice'), /can only be watched/);
+  },
+
+  async 'the dialog says that it has copied a trace'(visitor) {
+    // The word would vanish after a while.
+    await visitor.page.addInitScript(() => { window.setTimeout = () => 0; });
+    await visitor.open('');
+    await visitor.exportTrace();
+    await visitor.click('#tale-copy');
+    assert.equal(await visitor.text('#tale-copy'), 'Copied');
+  },
+
+  async 'a link that has lost its checksum is said to be cut short'(visitor) {
+    await visitor.open('5.7~100w~100x2@900');
+    await visitor.open((await visitor.copyLink()).slice(0, -4));
+    assert.match(await visitor.text('#notice'), /cut short/);
+  },
+
   async 'a learner of a trace is drawn as a non-voter'(visitor) {
     await visitor.open('');
     await visitor.exportTrace();

@@ -1,0 +1,55 @@
+//! Each action ends in a sentence that says what came of it, and going back undoes it.
+
+use crate::{ask, open, words};
+
+/// The latest sentences at the moment of a link.
+fn news(link: &str) -> Vec<String> {
+    let state = ask(&mut open(link), "");
+    let news = state["news"].as_array().unwrap();
+    news.iter().map(|sentence| words(&sentence[1])).collect()
+}
+
+fn count(link: &str, part: &str) -> usize {
+    news(link).iter().filter(|it| it.contains(part)).count()
+}
+
+#[test]
+fn a_transfer_that_does_not_happen_is_said_to_have_failed() {
+    for link in [
+        "5.7~500x3~600t3~700w@6000",
+        "5.7~500i3~600t3@4500",
+        "5.7~500x3~600t3~700t4@800",
+        "3.1~500x3~600t3~600x2~600x1@700",
+        "p5.7~500i3~600t3@12000",
+    ] {
+        assert_eq!(count(link, "to node 3 has failed"), 1, "{:?}", news(link));
+    }
+}
+
+#[test]
+fn a_transfer_that_happens_ends_with_the_new_leader() {
+    for link in ["5.7~600t3@20000", "p5.7~600t3@20000"] {
+        assert_eq!(count(link, "failed"), 0, "{:?}", news(link));
+        assert!(news(link).last().unwrap().starts_with("Node 3 leads"));
+    }
+}
+
+#[test]
+fn the_last_sentence_of_an_action_is_its_outcome() {
+    for (link, outcome) in [
+        ("5.7~100w~900r@2000", "The read at node 1 sees A."),
+        ("p5.7~900r@2000", "sees nothing."),
+        ("5.7~900r~900x1@1000", "The read at node 1 has failed."),
+        ("5.7~900r3@2000", "The read at node 3 sees nothing."),
+        ("5.7~100a1~900w@1800", "B is committed"),
+        ("5.7~100a1~900w3@1800", "Node 3 does not take B"),
+        ("5.7~100x2~200x2@300", "Node 2 is already off."),
+        ("5.7~100s2@300", "Node 2 is already on."),
+        ("5.7~100e3@1500", "Node 3 is outside the group"),
+        ("3.1~100x2~100x3~100e2@12000", "Node 2 is still a member"),
+        ("5.7~100e3~1500l3@2500", "Node 3 is a member now"),
+    ] {
+        let news = news(link);
+        assert!(news.last().unwrap().contains(outcome), "{link}: {news:?}");
+    }
+}
