@@ -76,7 +76,7 @@ export function act(deed) {
     show();
     return revealNotice();
   }
-  end = state.now;
+  target = end = state.now;
   link = remember();
   address();
   ahead = null;

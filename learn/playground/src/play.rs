@@ -158,12 +158,14 @@ impl Play {
     /// Adds an action to the story now, in place of all later ones.
     ///
     /// Only [`go_to`](Play::go_to) performs actions, so a replay and a link cannot give another run
-    /// than live play.
+    /// than live play. An action at the start takes place one tick later, so that a visitor can go
+    /// back to a moment before it.
     pub(crate) fn act(&mut self, deed: Deed) {
         self.story.deeds.truncate(self.done);
-        self.story.deeds.push((self.now, deed));
+        let at = self.now.max(1);
+        self.story.deeds.push((at, deed));
         self.notices.clear();
-        self.go_to(self.now);
+        self.go_to(at);
     }
 
     /// The action that heals the group if a link is cut. Otherwise it is the one that splits the

@@ -1,6 +1,6 @@
 //! Each action ends in a sentence that says what came of it, and going back undoes it.
 
-use crate::{ask, open, words};
+use crate::{ask, link_of, open, tell, words};
 
 /// The latest sentences at the moment of a link.
 fn news(link: &str) -> Vec<String> {
@@ -52,4 +52,19 @@ fn the_last_sentence_of_an_action_is_its_outcome() {
         let news = news(link);
         assert!(news.last().unwrap().contains(outcome), "{link}: {news:?}");
     }
+}
+
+#[test]
+fn an_action_at_the_start_is_undone_by_going_back() {
+    let mut play = open("5.7");
+    let start = ask(&mut play, "")["nodes"].clone();
+    assert_ne!(ask(&mut play, "do x1")["nodes"], start);
+    assert_eq!(ask(&mut play, "to 0")["nodes"], start);
+    tell(&mut play, "do x2");
+    assert!(link_of(&mut play).starts_with("5.7~1x2@1!"));
+}
+
+#[test]
+fn a_link_with_an_action_at_the_start_still_performs_it_there() {
+    assert_eq!(count("5.7~0x1@0", "loses power"), 1);
 }

@@ -40,7 +40,7 @@ module.exports = {
     await visitor.clickNode(1);
     await visitor.go(6166);
     const [live, link] = [await visitor.picture(), await visitor.copyLink()];
-    assert.match(link, /^5\.7~0a1~0i1@6166!/);
+    assert.match(link, /^5\.7~1a1~1i1@6166!/);
     await visitor.go(100);
     assert.notDeepEqual(await visitor.picture(), live);
     await visitor.go(6166);
