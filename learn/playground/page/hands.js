@@ -37,7 +37,7 @@ export function wireButtons() {
   $('about').onclick = (event) => {
     if (event.target.tagName !== 'A') return;
     event.preventDefault();
-    change('open');
+    change('new');
     run(true);
   };
   $('write').onclick = () => act('w');

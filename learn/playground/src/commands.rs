@@ -30,6 +30,16 @@ impl Play {
                 })?;
                 self.begin(link.story, link.at, link.doubt);
             }
+            "new" => {
+                let kind = match self.story.kind {
+                    Kind::Paxos => Kind::Paxos,
+                    Kind::Raft | Kind::Narrow | Kind::Told => Kind::Raft,
+                };
+                *self = Play::new(Story {
+                    kind,
+                    ..Story::default()
+                });
+            }
             "import" => {
                 let story = Story::of_trace(rest);
                 let story = story.map_err(|cause| format!("This trace is refused: {cause}."))?;

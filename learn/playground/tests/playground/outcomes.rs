@@ -68,3 +68,12 @@ fn an_action_at_the_start_is_undone_by_going_back() {
 fn a_link_with_an_action_at_the_start_still_performs_it_there() {
     assert_eq!(count("5.7~0x1@0", "loses power"), 1);
 }
+
+#[test]
+fn a_new_group_keeps_the_protocol() {
+    for (link, new) in [("p3.2~100w", "p5.7@0!"), ("n3.2~100w", "5.7@0!")] {
+        let mut play = open(link);
+        assert_eq!(ask(&mut play, "new")["notice"], "");
+        assert!(link_of(&mut play).starts_with(new), "{link}");
+    }
+}
