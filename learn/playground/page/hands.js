@@ -2,12 +2,11 @@
 import { $, write } from 'dom';
 import { tell } from 'door';
 import { revealNotice, show } from 'show';
-import { act, address, back, begin, dismiss, next, playing, refusal, run, seek, state } from 'time';
+import { act, back, dismiss, next, playing, refusal, replace, run, seek, state } from 'time';
 
 /* Changes to another run, or says why not. */
-function change(line, situation) {
-  if (begin(line, situation)) address();
-  else show();
+function change(line, origin) {
+  if (!replace(line, origin)) show();
   revealNotice();
 }
 function watch(number) {
@@ -43,8 +42,8 @@ export function wireButtons() {
   $('write').onclick = () => act('w');
   $('read').onclick = () => act('r');
   $('split').onclick = () => act(state.split);
-  $('luck').onclick = () => change('again seed');
-  $('size').onchange = $('protocol').onchange = (event) => change('again ' + event.target.value);
+  $('luck').onclick = () => change('again seed', 'varied');
+  $('size').onchange = $('protocol').onchange = (event) => change('again ' + event.target.value, 'varied');
   $('steady').onchange = (event) => act('a' + Number(event.target.checked));
   $('broken').onchange = (event) => act('b' + event.target.value);
   $('play').onclick = () => run(!playing);
@@ -71,13 +70,12 @@ export function wireTraces() {
     flash($('tale-copy'), document.execCommand('copy') ? 'Copied' : 'Not copied', 'Copy');
   };
   $('tale-watch').onclick = () => {
-    if (!begin('import ' + $('tale-text').value)) {
+    if (!replace('import ' + $('tale-text').value)) {
       write($('tale-notice'), refusal);
       return dismiss();
     }
     $('tales').close();
     revealNotice();
-    address();
     run(true);
   };
 }

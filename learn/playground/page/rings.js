@@ -5,6 +5,13 @@ import { tell } from 'door';
 const NODES = 7, PERCENT = (permille) => (permille / 10).toFixed(1) + ' %';
 let there = '1234', before = '1234';
 
+/* What a visitor has chosen here, for a reload. */
+export const placement = () => ({ there, before, points: $('points').value });
+export function restorePlacement(chosen) {
+  ({ there, before } = chosen);
+  $('points').value = chosen.points;
+}
+
 const at = (angle, radius) => {
   const turn = angle / 18000 * Math.PI - Math.PI / 2;
   return [radius * Math.cos(turn), radius * Math.sin(turn)].map((part) => part.toFixed(2)).join(' ');

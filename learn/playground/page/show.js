@@ -3,13 +3,11 @@ import { $, html, moment, set, write } from 'dom';
 import { tell } from 'door';
 import { drawPast, drawPoint, measure, pointAt } from 'past';
 import { build, drawRing } from 'ring';
-import { end, refusal, state } from 'time';
+import { end, notice, origin, refusal, state } from 'time';
 import { drawWords } from 'words';
 
 const WELCOME = '<b>Click a node</b> to switch it off, <b>a line</b> to cut it. The nodes run the code of <code>CRATE</code> itself, here in this page.';
 const FILM = 'A simulator trace. It was recorded beforehand, so you can only watch.';
-/* The number of the scenario that is watched, or -1. A visitor's action ends the scenario. */
-let watched = -1;
 
 /* Offers only what this run can do. */
 function drawControls() {
@@ -25,23 +23,27 @@ function drawControls() {
   for (const option of $('speed').options) set(option, 'label', state.film ? option.dataset.film : option.text);
 }
 
+/* The words above the run. */
+function about() {
+  if (origin === 'varied') return `The run now has ${state.nodes.length} nodes, ${state.paxos ? 'Paxos' : 'Raft'} and seed ${state.seed}. Your browser's Back returns to the former one.`;
+  const words = state.film ? FILM : origin !== null && tell('situations')[origin][1];
+  return words ? `${words} <a href="#">Play yourself</a>` : WELCOME.replace('CRATE', state.paxos ? 'paxos-core' : 'raft-core');
+}
+
 function drawIntro() {
-  const notice = refusal || state.notice;
-  $('notice').hidden = !notice;
-  write($('notice'), notice);
-  const about = state.film ? FILM : watched >= 0 && tell('situations')[watched][1];
-  html($('about'), about ? `${about} <a href="#">Play yourself</a>` : WELCOME.replace('CRATE', state.paxos ? 'paxos-core' : 'raft-core'));
-  $('situation').value = watched < 0 ? '' : watched;
-  [...$('situations').querySelectorAll('a')].forEach((link, i) => set(link, 'aria-current', i === watched));
+  $('notice').hidden = !(refusal || notice);
+  write($('notice'), refusal || notice);
+  html($('about'), about());
+  $('situation').value = Number.isInteger(origin) ? origin : '';
+  [...$('situations').querySelectorAll('a')].forEach((link, i) => set(link, 'aria-current', i === origin));
 }
 
-/* Scrolls to a notice, or to the words about a trace. On a phone they may lie far above the view. */
+/* Scrolls to a notice, or to the words about a trace or a varied run. On a phone they may lie far above the view. */
 export function revealNotice() {
-  if (!$('notice').hidden || state.film) $('notice').parentNode.scrollIntoView({ block: 'nearest' });
+  if (!$('notice').hidden || state.film || origin === 'varied') $('notice').parentNode.scrollIntoView({ block: 'nearest' });
 }
 
-export function show(situation = watched) {
-  watched = situation;
+export function show() {
   drawControls(); drawIntro(); drawRing(); drawWords(); drawPast(); drawPoint();
   const when = $('when');
   when.max = Math.max(end, 10000); when.value = state.now;
@@ -50,10 +52,10 @@ export function show(situation = watched) {
 }
 
 /* Shows another run, of which nothing is on the page yet. */
-export function showAnew(situation) {
+export function showAnew() {
   pointAt(null);
   $('news').replaceChildren();
   build();
   measure();
-  show(situation);
+  show();
 }

@@ -1,41 +1,51 @@
 /* Which of the pages is shown, and the beginning. */
 import { $, set, write } from 'dom';
 import { load } from 'door';
+import { arrive, keepView, replaceEntry } from 'entries';
 import { offerSituations, wireButtons, wireTraces } from 'hands';
 import { wireKeys } from 'keys';
 import { measure, wirePast } from 'past';
-import { drawRings, wireRings } from 'rings';
+import { drawRings, restorePlacement, wireRings } from 'rings';
 import { revealNotice, show } from 'show';
-import { address, begin, frame, link, run, state } from 'time';
+import { begin, frame, link, run, state, view } from 'time';
 
 const RINGS = 'rings';
 /* The end of a link that names the moment 0, also after a mail program has escaped it. */
 const AT_START = /(@|%40)0((!|%21)[0-9a-f]+)?(\W|%[0-9a-f]{2})*$/i;
 
-/* Opens a link. One that names a moment waits there. */
-function follow(hash) {
-  const isOpened = begin('open ' + hash);
+/* Opens a link, as it was `seen` or else anew. A new one that names a moment waits there. Returns whether it is open. */
+function follow(hash, seen) {
+  const isOpened = begin('open ' + hash, seen ?? {});
   const hasMoment = state.now > 0 || AT_START.test(hash);
-  run(isOpened && !hasMoment && !matchMedia('(prefers-reduced-motion: reduce)').matches);
-  if (!isOpened) address();
+  run(isOpened && (seen?.playing ?? (!hasMoment && !matchMedia('(prefers-reduced-motion: reduce)').matches)));
+  return isOpened;
 }
 
-function turn() {
+/* Shows an entry of the browser's history. */
+function turn(entry) {
   const hash = location.hash.slice(1), isRings = hash === RINGS;
+  $('tales').close();
   $('group').hidden = isRings;
   $('rings').hidden = !isRings;
   write(document.querySelector('h1'), isRings ? 'Consistent hashing' : 'Break this group');
   for (const [id, is] of [['to-rings', isRings], ['to-group', !isRings]]) set($(id), 'aria-current', is && 'page');
+  // A new entry without a link, such as that of the other page, keeps the run as it is.
+  const asked = entry.link ?? (isRings ? '' : hash);
+  const kept = asked && follow(asked, entry.view) ? asked : link;
+  replaceEntry(kept, isRings ? RINGS : kept);
   if (isRings) {
     run(false);
-    address(RINGS);
     return drawRings();
   }
-  // A visitor who comes back from the other page finds the group as it was.
-  if (hash && hash !== link) follow(hash);
-  else address();
   redraw();
   revealNotice();
+}
+
+/* Back leaves these as they are, because they do not belong to a run. */
+function restoreChoices({ speed, tool, placement }) {
+  $('speed').value = speed;
+  document.querySelector(`[name=tool][value=${tool}]`).checked = true;
+  restorePlacement(placement);
 }
 
 function redraw() {
@@ -46,11 +56,16 @@ function redraw() {
 
 function start() {
   offerSituations(); wireButtons(); wireTraces(); wirePast(); wireKeys(); wireRings();
-  // After a reload of the other page, the run is in the history's state.
-  const isKept = location.hash === '#' + RINGS && history.state;
-  follow(isKept ? history.state : '');
-  turn();
-  addEventListener('hashchange', turn);
+  const entry = arrive();
+  follow('');
+  if (entry.view) restoreChoices(entry.view);
+  turn(entry);
+  addEventListener('popstate', () => {
+    keepView(view());
+    turn(arrive());
+  });
+  // A phone may discard a hidden tab without another event.
+  for (const name of ['pagehide', 'visibilitychange']) addEventListener(name, () => keepView(view()));
   addEventListener('resize', redraw);
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
   requestAnimationFrame(frame);

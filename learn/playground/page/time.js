@@ -1,6 +1,8 @@
 /* Which run is shown, and where in its time it is. Ticks are tenths of a millisecond. */
 import { $, set } from 'dom';
 import { remember, tell } from 'door';
+import { keepView, pushEntry, replaceEntry } from 'entries';
+import { placement } from 'rings';
 import { revealNotice, show, showAnew } from 'show';
 
 export const TICKS_MAX = 6000000;
@@ -8,6 +10,10 @@ export const TICKS_MAX = 6000000;
 export let state, playing = false;
 /* Why the latest request was refused. The next one clears it. */
 export let refusal = '';
+/* How the run may differ from what was asked for. */
+export let notice = '';
+/* The number of the scenario that is watched, 'varied' after a new seed or group, or null. An action clears it. */
+export let origin = null;
 /* Up to where the story is known. */
 export let end = 0;
 /* The history up to `end`, while `end` lies ahead. */
@@ -28,22 +34,31 @@ function order(line) {
 }
 export function dismiss() { refusal = ''; }
 
-/* Puts the run into the address, so that a reload finds it. */
-export function address(hash = link) {
-  // Some browsers refuse this for files; the button still copies the link.
-  try { history.replaceState(link, '', '#' + hash); } catch { /* nothing is lost */ }
+/* All that Back and a reload restore beside the run. */
+export function view() {
+  const tool = document.querySelector('[name=tool]:checked').value;
+  return { now: state.now, end, playing, origin, notice, speed: $('speed').value, tool, placement: placement() };
 }
 
-/* Replaces the run by the one that a line asks for. If the line is refused, the run stays. */
-export function begin(line, situation = -1) {
+/* Shows the run that a line asks for, as `seen` if it was shown before. If the line is refused, the run stays. */
+export function begin(line, seen = {}) {
   dismiss();
   if (!order(line)) return false;
   link = remember();
+  order('to ' + (seen.now ?? state.now));
+  [origin, notice, wanted] = [seen.origin ?? null, state.notice || (seen.notice ?? ''), null];
   target = state.now;
-  end = Math.max(target, state.end);
+  end = Math.max(target, seen.end ?? state.end);
   look();
-  showAnew(situation);
+  showAnew();
   return true;
+}
+/* Begins another run in a new entry of the browser's history, so that Back returns to this one. */
+export function replace(line, origin) {
+  keepView(view());
+  const isBegun = begin(line, { origin });
+  if (isBegun) pushEntry(link);
+  return isBegun;
 }
 /* What lies ahead, played to its end once, and back again. */
 function look() {
@@ -69,18 +84,22 @@ export function seek(ticks) {
   run(false);
   wanted = ticks;
 }
-/* What is done now takes the place of all that was to come. */
+/* What is done now takes the place of all that was to come. If actions are lost so, Back returns to them. */
 export function act(deed) {
   dismiss();
+  const former = view(), isReplacing = state.later > 0;
   if (!order('do ' + deed)) {
     show();
     return revealNotice();
   }
   target = end = state.now;
   link = remember();
-  address();
-  ahead = null;
-  show(-1);
+  if (isReplacing) {
+    keepView(former);
+    pushEntry(link);
+  } else replaceEntry(link);
+  [ahead, origin, notice] = [null, null, ''];
+  show();
 }
 export function next() {
   run(false);

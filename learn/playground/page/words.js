@@ -16,10 +16,11 @@ function drawNews() {
     const item = document.createElement('li'), time = document.createElement('time');
     item.number = first + i;
     time.textContent = moment(at, step);
-    item.append(time, words, first + i === 0 && !state.end ? ' Switch it off and see.' : '');
+    item.append(time, words);
     list.append(item);
   });
   while (list.children.length > SENTENCES) list.firstChild.remove();
+  list.classList.toggle('untouched', !state.end);
   list.classList.toggle('bad', !!state.broken);
 }
 

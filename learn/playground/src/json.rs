@@ -88,6 +88,8 @@ pub(crate) fn state(play: &Play) -> String {
         .with("step", step(play, now))
         .with("notice", text(&play.notices.join(" ")))
         .with("paxos", play.story.kind == Kind::Paxos)
+        .with("seed", text(&play.story.seed.to_string()))
+        .with("later", play.story.deeds.len() - play.performed().len())
         .with("nodes", list(0..nodes, |at| node(play, at)))
         .with("cuts", list(cuts, |(a, b)| format!("[{a},{b}]")))
         .with("flights", list(under_way, flight))

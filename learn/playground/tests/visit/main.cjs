@@ -15,7 +15,7 @@ const { Visitor } = require('./visitor.cjs');
 const [executablePath, file, directory, ...args] = process.argv.slice(2);
 const LAPTOP = { width: 1366, height: 650 }, PHONE = { width: 360, height: 740 };
 const CHECKS = [
-  ['laptop', LAPTOP, { ...require('./basics.cjs'), ...require('./inputs.cjs'), ...require('./sentences.cjs'), ...require('./laptop.cjs') }],
+  ['laptop', LAPTOP, { ...require('./basics.cjs'), ...require('./inputs.cjs'), ...require('./sentences.cjs'), ...require('./history.cjs'), ...require('./laptop.cjs') }],
   ['phone', PHONE, { ...require('./basics.cjs'), ...require('./phone.cjs') }],
 ];
 

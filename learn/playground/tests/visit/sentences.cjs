@@ -22,6 +22,12 @@ module.exports = {
     assert.match(await visitor.text('#news li >> nth=-1'), /transfer .* has failed/);
   },
 
+  async 'a new seed is named'(visitor) {
+    await visitor.open('');
+    await visitor.click('#luck');
+    assert.match(await visitor.text('#about'), /5 nodes, Raft and seed 8\./);
+  },
+
   async 'the last node of the placement says why it stays'(visitor) {
     await visitor.open('rings');
     for (const place of [0, 1, 2, 3]) await visitor.click(`#ring-nodes button >> nth=${place}`);

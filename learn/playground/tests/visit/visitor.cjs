@@ -31,6 +31,13 @@ class Visitor {
     await this.page.evaluate(() => window.turned);
   }
 
+  /* Goes through the browser's history: -1 is Back, and 1 is Forward. */
+  async travel(steps) {
+    await (steps < 0 ? this.page.goBack() : this.page.goForward());
+    assert.ok(this.page.url().startsWith(this.url), 'the browser has left the page');
+    await this.page.evaluate(() => new Promise(requestAnimationFrame));
+  }
+
   /* Enters a link into the address bar of the open page. */
   enter(link) {
     return this.navigate(() => this.page.evaluate((link) => { location.hash = link; }, link));
