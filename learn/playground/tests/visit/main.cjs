@@ -14,9 +14,12 @@ const { Visitor } = require('./visitor.cjs');
 
 const [executablePath, file, directory, ...args] = process.argv.slice(2);
 const LAPTOP = { width: 1366, height: 650 }, PHONE = { width: 360, height: 740 };
+const SIDEWAYS = { width: 844, height: 390 }, SMALL_LAPTOP = { width: 1093, height: 520 };
 const CHECKS = [
   ['laptop', LAPTOP, { ...require('./basics.cjs'), ...require('./inputs.cjs'), ...require('./sentences.cjs'), ...require('./history.cjs'), ...require('./laptop.cjs') }],
   ['phone', PHONE, { ...require('./basics.cjs'), ...require('./phone.cjs') }],
+  ['phone-sideways', SIDEWAYS, require('./basics.cjs')],
+  ['small-laptop', SMALL_LAPTOP, require('./windows.cjs')],
 ];
 
 async function visit(browser, viewport, check) {
@@ -44,7 +47,7 @@ async function main() {
         await visitor.open('');
         await visitor.watch('two leaders');
         await visitor.go(3240);
-        await visitor.page.screenshot({ path: join(directory, window + '.png') });
+        await visitor.page.screenshot({ path: join(directory, window + '.png'), fullPage: viewport !== PHONE });
       });
     }
     await visit(browser, LAPTOP, async (visitor) => {
