@@ -2,17 +2,21 @@
 import { $, write } from 'dom';
 import { tell } from 'door';
 import { revealNotice, show } from 'show';
-import { act, address, back, begin, dismiss, next, playing, refusal, run, seek, state } from 'time';
+import { act, back, dismiss, next, playing, refusal, replace, run, seek, state } from 'time';
 
 /* Changes to another run, or says why not. */
-function change(line, situation) {
-  if (begin(line, situation)) address();
-  else show();
+function change(line, origin) {
+  if (!replace(line, origin)) show();
   revealNotice();
 }
 function watch(number) {
   change('watch ' + number, number);
   run(true);
+}
+/* Lets a button say what came of a click, until its label returns. */
+function flash(button, words, label) {
+  write(button, words);
+  setTimeout(() => write(button, label), 1500);
 }
 
 export function offerSituations() {
@@ -32,14 +36,14 @@ export function wireButtons() {
   $('about').onclick = (event) => {
     if (event.target.tagName !== 'A') return;
     event.preventDefault();
-    change('open');
+    change('new');
     run(true);
   };
   $('write').onclick = () => act('w');
   $('read').onclick = () => act('r');
   $('split').onclick = () => act(state.split);
-  $('luck').onclick = () => change('again seed');
-  $('size').onchange = $('protocol').onchange = (event) => change('again ' + event.target.value);
+  $('luck').onclick = () => change('again seed', 'varied');
+  $('size').onchange = $('protocol').onchange = (event) => change('again ' + event.target.value, 'varied');
   $('steady').onchange = (event) => act('a' + Number(event.target.checked));
   $('broken').onchange = (event) => act('b' + event.target.value);
   $('play').onclick = () => run(!playing);
@@ -48,8 +52,7 @@ export function wireButtons() {
   $('when').oninput = (event) => seek(Number(event.target.value));
   $('share').onclick = async () => {
     const url = location.href.split('#')[0] + '#' + tell('link ' + state.now);
-    try { await navigator.clipboard.writeText(url); write($('share'), 'Copied'); } catch { prompt('The link', url); }
-    setTimeout(() => write($('share'), 'Copy link'), 1500);
+    try { await navigator.clipboard.writeText(url); flash($('share'), 'Copied', 'Copy link'); } catch { prompt('The link', url); }
   };
   for (const input of document.querySelectorAll('[name=tool]')) input.onchange = () => show();
 }
@@ -62,15 +65,17 @@ export function wireTraces() {
     write($('tale-notice'), trace.refused ?? trace.lacks);
     $('tales').showModal();
   };
-  $('tale-copy').onclick = () => { $('tale-text').select(); document.execCommand('copy'); };
+  $('tale-copy').onclick = () => {
+    $('tale-text').select();
+    flash($('tale-copy'), document.execCommand('copy') ? 'Copied' : 'Not copied', 'Copy');
+  };
   $('tale-watch').onclick = () => {
-    if (!begin('import ' + $('tale-text').value)) {
+    if (!replace('import ' + $('tale-text').value)) {
       write($('tale-notice'), refusal);
       return dismiss();
     }
     $('tales').close();
     revealNotice();
-    address();
     run(true);
   };
 }

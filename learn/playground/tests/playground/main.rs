@@ -1,7 +1,9 @@
 //! Tests the behaviour that the page relies on, without a browser.
 
+mod checksums;
 mod links;
 mod one_path;
+mod outcomes;
 mod sentences;
 mod traces;
 
