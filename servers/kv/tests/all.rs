@@ -25,7 +25,6 @@ mod import;
 mod membership;
 mod metrics;
 mod moves;
-mod old_peers;
 mod past;
 mod pipelines;
 mod reads;

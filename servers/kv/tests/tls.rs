@@ -305,7 +305,7 @@ fn greet(node: &Node, stand_in: &Peers) -> Result<Welcome, String> {
     block_on(async {
         let dialled = dial(&mut dialer, &node.peer.to_string(), &hello).await;
         let link = dialled.map_err(|closed| closed.to_string())?;
-        Ok(Welcome::decode(&link.peer().application))
+        Ok(Welcome::decode(&link.peer().application).unwrap())
     })
 }
 

@@ -27,7 +27,7 @@ use tokio::sync::Notify;
 
 use crate::base::version::Version;
 use crate::base::watch::Instant;
-use handshake::{Hello, Welcome};
+use handshake::Hello;
 
 /// The longest frame, not counting its length prefix.
 pub const FRAME_BYTES_MAX: usize = 1024 * 1024;
@@ -82,10 +82,6 @@ pub struct Link {
     reads: Cell<Version>,
     /// The latest version of `raft-core`'s frames that the peer reads.
     pub(crate) reads_frames: Cell<u8>,
-    /// The latest answer to this node's hello, and the peer's process that has sent it.
-    welcome: Cell<Option<(u64, Welcome)>>,
-    /// Notified when `welcome` is set.
-    welcomed: Notify,
 }
 
 impl Link {
@@ -131,28 +127,6 @@ impl Link {
         self.connections.set(self.connections.get() + 1);
         self.connected.set(Some(Instant::now()));
         self.is_connected.set(true);
-    }
-
-    /// Records how a process of the peer has answered this node's hello.
-    pub(crate) fn note_welcome(&self, process: u64, welcome: Welcome) {
-        self.welcome.set(Some((process, welcome)));
-        self.welcomed.notify_waiters();
-    }
-
-    /// How this process of the peer has answered this node's hello, if it has.
-    pub(crate) fn known_welcome(&self, process: u64) -> Option<Welcome> {
-        let (sender, welcome) = self.welcome.get()?;
-        (sender == process).then_some(welcome)
-    }
-
-    /// Waits until this process of the peer has answered this node's hello.
-    pub(crate) async fn welcome_of(&self, process: u64) -> Welcome {
-        loop {
-            match self.known_welcome(process) {
-                Some(welcome) => return welcome,
-                None => self.welcomed.notified().await,
-            }
-        }
     }
 
     /// Records a failed attempt to connect.

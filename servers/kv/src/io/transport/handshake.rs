@@ -11,16 +11,16 @@
 //!         | latest version of kv's own messages u8
 //! ```
 //!
-//! A later release may append fields to both messages. A peer that sends no reports of the time is
-//! refused, because the times to live are safe only if every member does.
+//! A later release may append fields to both messages. `node-io` refuses a peer whose release is too
+//! old.
 
 use node_io::peer::Greeting;
 use raft_core::{Identity, Incarnation, wire};
 
 use crate::base::version::Version;
 
-/// The lowest [`Welcome::messages`] of a peer. Release 6 was the first to have it.
-const MESSAGES_MIN: u8 = 4;
+/// The reason to refuse a peer whose part of the handshake cannot be decoded.
+pub(crate) const INVALID: &str = "its handshake is not valid for kv";
 
 /// The identity and addresses that a node sends when it dials a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,33 +81,19 @@ impl Welcome {
         messages: 4,
     };
 
-    /// Checks that this release can work with the sender.
-    ///
-    /// # Errors
-    /// The reason to refuse it, which both nodes log.
-    pub fn check(self) -> Result<(), &'static str> {
-        if self.messages < MESSAGES_MIN {
-            return Err(
-                "kv before release 6 cannot run beside this release; upgrade the group with a full \
-                 stop",
-            );
-        }
-        Ok(())
-    }
-
     /// Encodes kv's part of the answer.
     pub fn encode(self) -> [u8; 3] {
         [self.reads.number(), self.frames, self.messages]
     }
 
-    /// Decodes kv's part of an answer. Earlier releases send fewer bytes, and a missing one means
-    /// the first version.
-    pub fn decode(bytes: &[u8]) -> Self {
-        Self {
-            reads: bytes.first().copied().map_or(Version::FIRST, Version::new),
-            frames: bytes.get(1).copied().unwrap_or(wire::VERSION),
-            messages: bytes.get(2).copied().unwrap_or(1),
-        }
+    /// Decodes kv's part of an answer. Returns `None` if it is cut short.
+    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let [reads, frames, messages] = take(&mut bytes)?;
+        Some(Self {
+            reads: Version::new(reads),
+            frames,
+            messages,
+        })
     }
 }
 
@@ -156,18 +142,16 @@ mod tests {
         };
         assert_eq!(decode(9, hello), Some(expected.clone()));
         assert_eq!(decode(9, FIXTURE), Some(expected));
-        let released = Welcome {
+
+        // The fixture ends before the version of messages.
+        let welcome = Welcome {
             reads: Version::THIRD,
             frames: 2,
-            messages: 1,
+            messages: 4,
         };
-        assert_eq!(Welcome::decode(answer), released);
-        let current = Welcome {
-            messages: 2,
-            ..released
-        };
-        assert_eq!(current.encode(), [answer, &[2]].concat()[..]);
-        assert_eq!(Welcome::decode(&[answer, &[2, 9]].concat()), current);
+        assert_eq!(welcome.encode(), [answer, &[4]].concat()[..]);
+        assert_eq!(Welcome::decode(&[answer, &[4, 9]].concat()), Some(welcome));
+        assert_eq!(Welcome::decode(answer), None);
     }
 
     #[test]

@@ -11,14 +11,13 @@
 use std::rc::Rc;
 
 use node_io::peer::tokio::{Link as Connection, Listener};
-use node_io::peer::{Closed, Greeting};
+use node_io::peer::Closed;
 use tokio::task::spawn_local;
-use tokio::time::timeout;
 use tracing::debug;
 
 use super::{Node, outgoing};
 use crate::io::transport::Link;
-use crate::io::transport::handshake::{Hello, Welcome};
+use crate::io::transport::handshake::{Hello, INVALID, Welcome};
 
 /// Accepts peers until one of them stops the node.
 pub async fn listen(node: Rc<Node>, mut listener: Listener) {
@@ -31,12 +30,8 @@ pub async fn listen(node: Rc<Node>, mut listener: Listener) {
 /// Completes the handshake, and passes every frame to the node until the connection ends.
 async fn receive(node: Rc<Node>, mut connection: Connection) {
     let Some(hello) = Hello::decode(connection.peer()) else {
-        return connection.refuse("its handshake is not valid for kv").await;
+        return connection.refuse(INVALID).await;
     };
-
-    if let Err(reason) = check_release(&node, connection.peer(), &hello).await {
-        return connection.refuse(reason).await;
-    }
 
     let peer = hello.from.node;
     let link = note_hello(&node, &hello);
@@ -71,35 +66,4 @@ fn note_hello(node: &Rc<Node>, hello: &Hello) -> Option<Rc<Link>> {
         spawn_local(outgoing::run(Rc::clone(node), peer, link));
     }
     node.links().find(peer).cloned()
-}
-
-/// Checks that a dialer's release can work with this one, before any of its frames is read.
-///
-/// A hello of a release before 9 shows no version, so this waits for the same process to answer
-/// this node's own hello. Those releases answer at once, so no two nodes wait for each other.
-async fn check_release(
-    node: &Rc<Node>,
-    dialer: &Greeting,
-    hello: &Hello,
-) -> Result<(), &'static str> {
-    const UNKNOWN: &str = "the dialer cannot be dialled in turn, so its release is not known; \
-                           check the address that it announces";
-    if dialer.release.is_some() {
-        return Ok(());
-    }
-
-    let link = node.links().find(hello.from.node).cloned();
-    let welcome = match link.and_then(|link| link.known_welcome(dialer.process)) {
-        // The hello must not count yet. A refused process would otherwise end this node's pause,
-        // and be dialled, which ends its own: the two would dial each other without any pause.
-        Some(welcome) => welcome,
-        None => {
-            let link = note_hello(node, hello).ok_or(UNKNOWN)?;
-            // This outlasts a dead connection to the previous process, but not the handshake.
-            let wait = node.network.peers.settings().timeout * 3 / 2;
-            let welcome = timeout(wait, link.welcome_of(dialer.process)).await;
-            welcome.or(Err(UNKNOWN))?
-        }
-    };
-    welcome.check()
 }

@@ -22,7 +22,7 @@ use tracing::{debug, info};
 use super::Node;
 use super::routes::Connected;
 use crate::io::transport::Link;
-use crate::io::transport::handshake::Welcome;
+use crate::io::transport::handshake::{INVALID, Welcome};
 
 /// A node that is not a member is forgotten when it cannot be reached for this long.
 const NON_MEMBER_TIME_MAX: Duration = Duration::from_secs(60);
@@ -97,8 +97,8 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
     }
 }
 
-/// Connects to a peer, and refuses it if its release is too old, or cannot decode all operations in
-/// the log. `attempt` selects one of the peer's known addresses.
+/// Connects to a peer, and refuses it if it cannot decode all operations in the log. `attempt`
+/// selects one of the peer's known addresses.
 async fn connect(
     node: &Node,
     dialer: &mut Dialer,
@@ -111,12 +111,10 @@ async fn connect(
         .ok_or(Closed::Lost(ErrorKind::NotFound))?;
     let connection = dial(dialer, &address, &hello).await?;
 
-    let welcome = Welcome::decode(&connection.peer().application);
-    link.note_welcome(connection.peer().process, welcome);
-    if let Err(reason) = welcome.check() {
-        connection.refuse(reason).await;
-        return Err(Refusal::Application(reason.to_owned()).into());
-    }
+    let Some(welcome) = Welcome::decode(&connection.peer().application) else {
+        connection.refuse(INVALID).await;
+        return Err(Refusal::Application(INVALID.to_owned()).into());
+    };
     let reads = welcome.reads;
     let log = node.links().version();
     if reads < log {
