@@ -34,9 +34,6 @@ use std::sync::LazyLock;
 
 pub use node_io::RELEASE;
 
-/// What a status shows for a node that reports no number, as none did before release 5.
-pub const EARLIER_RELEASE: &str = "<5";
-
 /// What a server's `--version` prints after its name.
 pub static VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{} (release {RELEASE})", env!("CARGO_PKG_VERSION")));

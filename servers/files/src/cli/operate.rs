@@ -118,12 +118,10 @@ pub(super) fn show(status: &Status) -> Result<()> {
     }
     show_disks(status)?;
     for id in status.servers.keys() {
-        let release = match status.reports.get(id).map(|report| report.release) {
-            Some(Some(number)) => number.to_string(),
-            Some(None) => server_kit::EARLIER_RELEASE.to_owned(),
-            None => "not reported".to_owned(),
-        };
-        say!("release of {id}: {release}");
+        match status.reports.get(id) {
+            Some(report) => say!("release of {id}: {}", report.release),
+            None => say!("release of {id}: not reported"),
+        }
     }
     super::losses::show_losses(status)?;
 

@@ -94,7 +94,7 @@ pub struct Status {
     /// The size of the objects in the trash. Each takes that much on three servers.
     #[serde(default)]
     pub trash_bytes: u64,
-    /// The servers' own reports. A server that is too slow, or runs an earlier release, has none.
+    /// The servers' own reports. A server that is too slow has none.
     #[serde(default)]
     pub reports: BTreeMap<ServerId, Report>,
     /// Whether the Raft group can commit, and how many failures it can tolerate, in words.
@@ -142,7 +142,7 @@ pub(crate) async fn answer(node: &Node, request: AdminRequest) -> Result<Body> {
         AdminRequest::Join(profile) => {
             agent.execute(Command::Join(profile)).await?;
             let servers = node.refresh().await?.profiles();
-            // Only a copy adds a field. Earlier releases cannot read it, nor join such a copy.
+            // Only a copy adds a field.
             if let Some(lineage) = node.io.network.peers.lineage() {
                 return json(&(node.cluster, servers, lineage.cluster().value()));
             }

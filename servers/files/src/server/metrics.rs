@@ -70,8 +70,8 @@ pub struct Report {
     /// has a majority, and the metadata bears this cluster's id. The module `split` compares these.
     #[serde(rename = "last_shift")]
     pub last_session: Option<SessionId>,
-    /// The number of its release. `None` for release 4, which does not report it.
-    pub release: Option<u16>,
+    /// The number of its release.
+    pub release: u16,
     /// Its alarm about another cluster that may serve the same clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflict: Option<String>,
@@ -100,7 +100,7 @@ impl Report {
             scrub_age_seconds: age.as_secs(),
             is_scrub_overdue: age > node.options.scrub_time,
             last_session: *lock(&node.last_session),
-            release: Some(server_kit::RELEASE),
+            release: server_kit::RELEASE,
             conflict: node
                 .io
                 .raft()

@@ -72,12 +72,7 @@ pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Re
 
 /// Fails if the group of `leader` is a shard that lacks some slots.
 async fn check_all_slots(leader: &mut Connection) -> anyhow::Result<()> {
-    let text = leader.ask(&["SHARD", "STATUS"]).await?;
-    // Releases without shards do not know the command.
-    if text.starts_with("-ERR unknown command") {
-        return Ok(());
-    }
-    let status: Status = text.parse()?;
+    let status = shard_status(leader).await?;
     let owned = status.slots.len();
     ensure!(
         status.identity.is_none() || owned == usize::from(SLOTS),
@@ -87,11 +82,13 @@ async fn check_all_slots(leader: &mut Connection) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether the node's group is one shard of a cluster. Earlier releases answer with an error, which
-/// means no.
+/// Whether the node's group is one shard of a cluster.
 async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
-    let status = node.ask(&["SHARD", "STATUS"]).await?.parse();
-    Ok(status.is_ok_and(|status: Status| status.identity.is_some()))
+    Ok(shard_status(node).await?.identity.is_some())
+}
+
+async fn shard_status(node: &mut Connection) -> anyhow::Result<Status> {
+    node.ask(&["SHARD", "STATUS"]).await?.parse()
 }
 
 /// Downloads a snapshot from `leader` into the file `path`, and returns a summary line. The leader

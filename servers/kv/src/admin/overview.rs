@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 
 use anyhow::{anyhow, bail};
-use server_kit::EARLIER_RELEASE;
 use tokio::task::JoinSet;
 
 use crate::base::endpoint::Endpoint;
@@ -185,7 +184,7 @@ fn clock_notes(reference: &Status, answers: &Answers) -> Vec<String> {
     notes
 }
 
-/// A note on each option in which members differ. Earlier releases report no options.
+/// A note on each option in which members differ.
 fn differing_options(answers: &Answers) -> Vec<String> {
     let mut options = BTreeMap::<&str, Vec<(&str, &str)>>::new();
     for (id, status) in answers {
@@ -211,8 +210,6 @@ fn differing_options(answers: &Answers) -> Vec<String> {
 /// leader. `own` is the member's own status, if it answered.
 fn row(member: &Member, own: Option<&Status>) -> [Option<String>; 15] {
     let own_field = |name| own?.field(name);
-    // The first release reports no versions, and has only version 1.
-    let version = |name| Some(own?.field(name).unwrap_or("1"));
     let window = own.and_then(|own| {
         let used = own.number("window-used")?;
         let len = own.number("window")?;
@@ -234,10 +231,10 @@ fn row(member: &Member, own: Option<&Status>) -> [Option<String>; 15] {
         contact.as_deref(),
         window.as_deref(),
         own_field("snapshot"),
-        version("version"),
-        version("reads"),
+        own_field("version"),
+        own_field("reads"),
         member.field("client"),
-        own.map(|own| own.field("release").unwrap_or(EARLIER_RELEASE)),
+        own_field("release"),
     ]
     .map(|cell| cell.map(str::to_owned))
 }

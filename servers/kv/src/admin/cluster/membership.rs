@@ -302,19 +302,13 @@ impl Cluster<'_> {
 
             // A shard that has received a complete batch from the lost one keeps those keys.
             for (number, status) in &survey.up {
-                let copied = match status.copies.get(lost) {
-                    Some(copy) => {
-                        slots = slots.iter().filter(|slot| !copy.contains(*slot)).collect();
-                        format!("takes its copy of {copy} from shard {lost}")
-                    }
-                    // An earlier release reports only how many batches are arriving.
-                    None if status.arriving > status.copies.len() => {
-                        format!("takes any complete copy of slots from shard {lost}")
-                    }
-                    None => continue,
+                let Some(copy) = status.copies.get(lost) else {
+                    continue;
                 };
+                slots = slots.iter().filter(|slot| !copy.contains(*slot)).collect();
                 (self.report)(&format!(
-                    "shard {number} {copied}, which may lack later writes"
+                    "shard {number} takes its copy of {copy} from shard {lost}, which may lack \
+                     later writes"
                 ));
             }
         }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use hashring::interop::redis::hash_tag;
 
 use super::client::{Client, End};
@@ -45,10 +45,10 @@ pub(super) fn string_bytes_max(target: &mut Client) -> Result<usize> {
     }
 
     let bounds = target.ask_all("CONFIG GET proto-max-bulk-len")?;
-    // Earlier releases have no such setting, and accept 1 MiB.
     let bound = |text: &String| text.lines().nth(1)?.parse().ok();
-    let bounds = bounds.iter().map(|text| bound(text).unwrap_or(1 << 20));
-    Ok(bounds.min().unwrap_or(0))
+    let bounds: Option<Vec<usize>> = bounds.iter().map(bound).collect();
+    let lowest = bounds.and_then(|bounds| bounds.into_iter().min());
+    lowest.context("the target does not report its proto-max-bulk-len")
 }
 
 impl Findings {
