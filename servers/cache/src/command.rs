@@ -78,10 +78,9 @@ impl Work<'_> {
 /// The arguments with which a task is forwarded to another node.
 #[derive(Clone, Copy, Debug)]
 enum ForwardArgs<'a> {
-    /// The whole request of a single-key command.
+    /// The whole request of a single-key command, or the commands of a sequence, each behind the
+    /// number of its words.
     All(Args<'a>),
-    /// The commands of a sequence, each behind the number of its words.
-    Sequence(Args<'a>),
     /// A command name and one key of a multi-key command.
     One([&'a [u8]; 2]),
     /// `SET`, and one key and value of an `MSET`.
@@ -103,22 +102,9 @@ impl<'a> Task<'a> {
         wire::request(&[&[DO], &self.words()[..]].concat())
     }
 
-    /// Encodes a `CACHE.DO` request for each of its operations.
-    pub fn single_requests(&self) -> Vec<Vec<u8>> {
-        match self.forward_args {
-            ForwardArgs::Sequence(args) => {
-                let tasks = peer::tasks_of_sequence(args).unwrap_or_default();
-                tasks.iter().map(Task::request).collect()
-            }
-            ForwardArgs::All(_) | ForwardArgs::One(_) | ForwardArgs::Pair(_) => {
-                vec![self.request()]
-            }
-        }
-    }
-
     fn words(&self) -> Vec<&'a [u8]> {
         match self.forward_args {
-            ForwardArgs::All(args) | ForwardArgs::Sequence(args) => args.iter().collect(),
+            ForwardArgs::All(args) => args.iter().collect(),
             ForwardArgs::One(words) => words.into(),
             ForwardArgs::Pair(words) => words.into(),
         }

@@ -245,31 +245,11 @@ impl Node {
 
         let pending = self.forward(first_owner, &request);
         let is_repeatable = task.work.is_repeatable();
-        let is_sequence = matches!(task.work, Work::Sequence(_));
         let node = Rc::clone(self);
         Answer::Later(Box::pin(async move {
             let tried = vec![first_owner];
-            let outcome = node.await_with_failover(key, &request, is_repeatable, pending, tried);
-            match outcome.await {
-                Outcome::Error(text) if is_sequence && text.starts_with("ERR unknown command") => {
-                    resume(&request, |task| node.execute_singly(task)).await
-                }
-                outcome => outcome,
-            }
-        }))
-    }
-
-    /// Executes the operations of a sequence one after the other. During a rolling upgrade the
-    /// key's owner may run release 8, which knows no sequences.
-    fn execute_singly(self: &Rc<Self>, sequence: &Task<'_>) -> Answer {
-        let requests = sequence.single_requests();
-        let node = Rc::clone(self);
-        Answer::Later(Box::pin(async move {
-            let mut outcomes = Vec::new();
-            for request in requests {
-                outcomes.push(resume(&request, |task| node.execute(task)).await);
-            }
-            Outcome::Array(outcomes)
+            node.await_with_failover(key, &request, is_repeatable, pending, tried)
+                .await
         }))
     }
 

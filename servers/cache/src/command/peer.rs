@@ -100,7 +100,7 @@ pub(super) fn forwarded(args: Args<'_>) -> Parsed<'_> {
     Ok(Command::Peer(Peer::Do(Task {
         work: Work::Sequence(operations.collect::<Result<_, _>>()?),
         key,
-        forward_args: ForwardArgs::Sequence(args),
+        forward_args: ForwardArgs::All(args),
     })))
 }
 
@@ -117,7 +117,7 @@ fn single_task(args: Args<'_>) -> Result<Task<'_>, CommandError> {
 }
 
 /// Parses single-key commands that each follow the number of their words.
-pub(super) fn tasks_of_sequence(mut args: Args<'_>) -> Result<Vec<Task<'_>>, CommandError> {
+fn tasks_of_sequence(mut args: Args<'_>) -> Result<Vec<Task<'_>>, CommandError> {
     let mut tasks = Vec::new();
     while !args.is_empty() {
         let count = parse_argument(args, 0).filter(|count| *count < args.len());
@@ -187,7 +187,7 @@ pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
 }
 
 /// Parses `CACHE.MEET cluster members`, the handshake that begins each connection between nodes.
-/// Only release 8 reads the members.
+/// The members are not read.
 pub(super) fn meet(args: Args<'_>) -> Parsed<'_> {
     Ok(Command::Meet(argument(args, 1)))
 }

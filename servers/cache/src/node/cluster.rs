@@ -6,7 +6,8 @@
 //! cluster adopts it, even at the address of a former member.
 //!
 //! The reply has the receiver's `--replicas`, which must be the sender's too. Otherwise one node
-//! would keep copies that the other does not update. Release 8 replies `OK`.
+//! would keep copies that the other does not update. A node of release 8 or earlier replies `OK`
+//! or an error, and is refused.
 //!
 //! The receiving connection calls `Node::admit`. The connecting `Link` uses the `Handshake` below.
 
@@ -67,25 +68,31 @@ impl Node {
 impl Handshake for Rc<Node> {
     fn request(&self) -> Vec<u8> {
         let name = self.cluster.as_deref().unwrap_or_default();
-        // Release 8 requires a member list, but decides by the name alone if it has one.
+        // The receiver does not read the member list, but release 9 checks the number of words.
         let members = Members::default().text();
         wire::request(&[b"CACHE.MEET", name.as_bytes(), members.as_bytes()])
     }
 
     fn check(&self, address: SocketAddr, reply: &Outcome) -> Result<(), String> {
-        let why = match reply {
-            Outcome::Error(text) => text.strip_prefix(REFUSED).unwrap_or(
+        let of_another_cluster = |why: &str| {
+            // The text may come from the network, so escape and shorten it for the log.
+            let why: String = why.escape_debug().take(200).collect();
+            format!("belongs to another cluster: {why}")
+        };
+        let fault = match reply {
+            Outcome::Ok => {
+                "runs a release before 9; upgrade the cluster with a full stop".to_owned()
+            }
+            Outcome::Error(text) => of_another_cluster(text.strip_prefix(REFUSED).unwrap_or(
                 "it knows no --cluster; upgrade with a full stop, or correct the address",
-            ),
+            )),
             Outcome::Integer(replicas) if *replicas != self.settings.replicas as i64 => {
-                "its --replicas differs; give all nodes the same"
+                of_another_cluster("its --replicas differs; give all nodes the same")
             }
             _ => return Ok(()),
         };
 
-        // The text comes from the network, so escape and shorten it for the log.
-        let why: String = why.escape_debug().take(200).collect();
-        let text = format!("the node at {address} belongs to another cluster: {why}");
+        let text = format!("the node at {address} {fault}");
         self.complaints.warn(Instant::now(), address.ip(), &text);
         Err(text)
     }

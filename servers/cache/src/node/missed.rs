@@ -94,7 +94,6 @@ impl Node {
     /// Asks the node `id` which nodes it sees, to find out whether it stands in for one that is up.
     pub(super) async fn compare_views(&self, id: u16) {
         let pending = self.ask(id, &wire::request(&[b"CACHE.VIEW"]));
-        // An earlier release answers with an error.
         let Ok(Outcome::Array(theirs)) = link::answer(pending).await else {
             return;
         };
@@ -225,7 +224,7 @@ impl Node {
     }
 }
 
-/// Whether the peer has got a request. Its own refusal is final, as from an earlier release.
+/// Whether the peer has got a request. Its own refusal is final.
 async fn is_delivered(path: Path, pending: PendingAnswer) -> bool {
     let answer = link::answer(pending).await;
     answer.is_ok_and(|outcome| outcome == Outcome::Ok || path.via.is_none())

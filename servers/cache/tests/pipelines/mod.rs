@@ -3,10 +3,9 @@
 //! Node 1 is tested, and its first range transfer never ends. Node 2 is a mock that answers from a
 //! cluster of its own, and grants no leases.
 
-use std::cell::Cell;
 use std::rc::Rc;
 
-use cache::command::{self, Command, Peer, Work};
+use cache::command::{self, Command, Peer};
 use cache::connection::{self, Budget};
 use cache::members::Members;
 use cache::node::{Node, Settings};
@@ -32,8 +31,6 @@ struct Pair {
     remote: String,
     /// Node 2 answers no `CACHE.READ` while this is locked.
     reads: Rc<Mutex<()>>,
-    /// Node 2 knows no sequences while this is set.
-    is_release_8: Rc<Cell<bool>>,
 }
 
 impl Pair {
@@ -64,17 +61,13 @@ impl Pair {
             moving: key_of(1).unwrap(),
             remote: key_of(2).unwrap(),
             reads: Rc::default(),
-            is_release_8: Rc::default(),
         };
-        let (reads, is_release_8) = (Rc::clone(&pair.reads), Rc::clone(&pair.is_release_8));
-        spawn_local(mock_port.accept(move |stream, _, _| {
-            serve_mock(
-                Rc::clone(&mock),
-                Rc::clone(&reads),
-                Rc::clone(&is_release_8),
-                stream,
-            )
-        }));
+        let reads = Rc::clone(&pair.reads);
+        spawn_local(
+            mock_port.accept(move |stream, _, _| {
+                serve_mock(Rc::clone(&mock), Rc::clone(&reads), stream)
+            }),
+        );
         spawn_local(port.accept(move |stream, _, ticket| {
             let unproven = Budget::default().admit(ticket);
             let serving = connection::run(Rc::clone(&node), stream, 1, unproven);
@@ -98,12 +91,7 @@ impl Pair {
     }
 }
 
-async fn serve_mock(
-    node: Rc<Node>,
-    reads: Rc<Mutex<()>>,
-    is_release_8: Rc<Cell<bool>>,
-    mut stream: TcpStream,
-) {
+async fn serve_mock(node: Rc<Node>, reads: Rc<Mutex<()>>, mut stream: TcpStream) {
     let mut decoder = Decoder::new(Limits::TRUSTED);
     let mut arrived = Vec::new();
     while stream.read_buf(&mut arrived).await.unwrap() > 0 {
@@ -114,11 +102,6 @@ async fn serve_mock(
                 Command::Peer(request @ Peer::Read(_)) => {
                     drop(reads.lock().await);
                     node.serve(request).wait().await
-                }
-                Command::Peer(Peer::Do(task))
-                    if is_release_8.get() && matches!(task.work, Work::Sequence(_)) =>
-                {
-                    Outcome::Error("ERR unknown command '2'".into())
                 }
                 Command::Peer(request @ (Peer::Do(_) | Peer::Put { .. })) => {
                     node.serve(request).wait().await
@@ -238,19 +221,15 @@ fn of_the_batches_that_read_and_delete_a_key_one_gets_its_value() {
 }
 
 #[test]
-fn a_batch_takes_effect_in_order_also_at_an_owner_of_release_8() {
+fn a_batch_takes_effect_in_order_at_another_owner() {
     run(async |pair| {
         let k = &pair.remote;
-        for is_release_8 in [false, true] {
-            pair.is_release_8.set(is_release_8);
-            let commands = format!(
-                "MULTI; SET {k} a; INCR {k}; MGET {k} {k}; DEL {k}; INCR {k}; EXEC; GET {k}"
-            );
-            let replies = pair.ask(&commands).await;
-            let error = "-ERR value is not an integer or out of range";
-            let expected = format!("*5 +OK {error} *2 a a :1 :1 1");
-            assert!(replies.ends_with(&expected), "{replies}");
-        }
+        let commands =
+            format!("MULTI; SET {k} a; INCR {k}; MGET {k} {k}; DEL {k}; INCR {k}; EXEC; GET {k}");
+        let replies = pair.ask(&commands).await;
+        let error = "-ERR value is not an integer or out of range";
+        let expected = format!("*5 +OK {error} *2 a a :1 :1 1");
+        assert!(replies.ends_with(&expected), "{replies}");
     });
 }
 

@@ -125,6 +125,22 @@ fn a_node_with_another_number_of_replicas_does_not_join() {
 }
 
 #[test]
+fn a_node_before_release_9_is_refused_with_the_advice_of_a_full_stop() {
+    let old = TcpListener::bind("127.0.0.1:0").unwrap();
+    let seed = old.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for mut stream in old.incoming().flatten() {
+            // The node dials again whenever it is too slow for its own timeouts.
+            let _ = stream.write_all(b"+OK\r\n");
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
+        }
+    });
+    let said = serve("2", "127.0.0.1:0", &["--cluster", "a", "--join", &seed]).expect_failure();
+    let advice = "runs a release before 9; upgrade the cluster with a full stop";
+    assert!(said.contains(advice), "{said}");
+}
+
+#[test]
 fn the_handshake_keeps_its_bytes() {
     let other = TcpListener::bind("127.0.0.1:0").unwrap();
     let known = format!("1={}", other.local_addr().unwrap());
