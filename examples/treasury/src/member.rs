@@ -234,9 +234,13 @@ impl Member {
         }
         let has_waited = self.clock.now().saturating_since(Instant::ZERO) > WAITING_TIME_MAX;
         if has_waited && !self.admission.is_admitted() {
+            let advice = match self.admission.memory().is_migrated {
+                true => "; if they still run release 2, upgrade the group with a full stop",
+                false => "",
+            };
             self.warn_once(format!(
                 "member {me} does not vote until two peers confirm that its state is current; start \
-                 them, and give them a roster with its port"
+                 them, and give them a roster with its port{advice}"
             ));
         }
         Ok(())

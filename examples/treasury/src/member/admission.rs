@@ -18,8 +18,6 @@ use treasury::{MEMBERS, group};
 use super::notice::{Body, Mark, Notice};
 
 const QUERY_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a migrated member waits for a peer that may still run an earlier release.
-const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of queries from the roster address that prove two processes to run at the same time.
 const OVERLAP_QUERIES: u64 = 3;
 /// The limit of each list that a peer can make longer.
@@ -98,7 +96,6 @@ pub(super) struct Admission {
     memory: Memory,
     peers: [Peer; MEMBERS as usize],
     is_admitted: bool,
-    started: Instant,
     next_query: Instant,
     outbox: Vec<(SocketAddr, Notice)>,
 }
@@ -122,7 +119,6 @@ impl Admission {
             memory,
             peers: Default::default(),
             is_admitted: false,
-            started: now,
             next_query: now,
             outbox: Vec::new(),
         }
@@ -160,12 +156,8 @@ impl Admission {
                 self.send(roster[usize::from(to)].address(), to, query);
             }
         }
-        let has_waited = now.saturating_since(self.started) >= UPGRADE_TIMEOUT;
-        let admitting = others().map(usize::from).filter(|at| {
-            let is_released = self.memory.is_migrated && self.memory.peers[*at].mark.is_none();
-            let peer = &self.peers[*at];
-            peer.objection.is_none() && (peer.admits || is_released && has_waited)
-        });
+        let admitting = others().map(|at| &self.peers[usize::from(at)]);
+        let admitting = admitting.filter(|peer| peer.admits && peer.objection.is_none());
         self.is_admitted |= admitting.count() + 1 >= group().quorum();
     }
 

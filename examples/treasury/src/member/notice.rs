@@ -1,7 +1,7 @@
 //! The datagrams of [admission](super::admission). They share the port of the PBFT frames.
 //!
 //! A notice is [`MAGIC`], its fields in `postcard`, and the tag of its two members over both. No
-//! PBFT frame begins like that, so members of an earlier release drop it as malformed.
+//! PBFT frame begins like that.
 
 use pbft_core::{Keys as _, Party, Signature, Verifier as _};
 use serde::{Deserialize, Serialize};

@@ -176,14 +176,14 @@ fn a_second_process_gives_way_only_to_one_that_runs() {
 }
 
 #[test]
-fn a_migrated_member_does_without_peers_only_until_they_have_sent_a_notice() {
+fn a_migrated_member_waits_for_its_peers_like_any_other() {
     let mut network = Network::new();
     let migrated = Memory {
         is_migrated: true,
         ..Memory::default()
     };
     let mut restart = |mark, memory: &Memory, up| network.restart(mark, memory.clone(), up);
-    assert_eq!(restart(mark(1, 10), &migrated, &[3]), (true, None));
+    assert_eq!(restart(mark(1, 10), &migrated, &[3]), (false, None));
     assert_eq!(restart(mark(2, 0), &migrated, ALL), STOPPED);
     assert_eq!(restart(mark(1, 10), &migrated, ALL), (true, None));
     let memory = network.processes[3].memory().clone();

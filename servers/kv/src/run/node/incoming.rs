@@ -10,8 +10,8 @@
 
 use std::rc::Rc;
 
-use node_io::peer::tokio::{Link as Connection, Listener};
 use node_io::peer::Closed;
+use node_io::peer::tokio::{Link as Connection, Listener};
 use tokio::task::spawn_local;
 use tracing::debug;
 
