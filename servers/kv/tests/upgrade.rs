@@ -14,20 +14,21 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
-use self::greeter::{Greeter, READS_ALL, READS_FIRST, READS_SECOND, READS_SEVENTH};
+use self::greeter::{Greeter, READS_ALL, READS_PREVIOUS};
 use self::peers::{
     a_wiped_founder_is_stopped_by_released_members,
     an_older_copy_is_noticed_by_a_node_of_the_other_release,
 };
 use self::writer::Writer;
 use crate::support::{
-    Client, Node, PROGRAM, ask_leader, assert_says, for_both, form_group, free_addresses, leader,
-    set_at_leader, wait_for, wait_for_leader, wait_until,
+    Client, Node, PROGRAM, ask_leader, for_both, form_group, free_addresses, leader, set_at_leader,
+    wait_for, wait_for_leader, wait_until,
 };
 
 for_both! {
     #[slow] a_member_that_reads_less_holds_back_new_entries_and_is_sent_none;
-    #[slow] sums_stay_as_in_release_8_while_a_member_runs_that;
+    sums_are_exact_while_a_member_is_away;
+    long_strings_are_taken_while_a_member_is_away;
     #[ignore = "cargo xtask upgrade"] nodes_are_replaced_one_after_the_other_while_writes_go_on;
     #[ignore = "cargo xtask upgrade"] nothing_is_written_that_a_member_cannot_read;
     #[ignore = "cargo xtask upgrade"] a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart;
@@ -70,7 +71,7 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
     let [mut node, member] = [1, 2].map(Node::temporary);
     node.found(protocol);
     node.start_and_lead();
-    let greeter = Greeter::listen(&node, &member, 7, READS_FIRST);
+    let greeter = Greeter::listen(&node, &member, 7, READS_PREVIOUS);
     let (peer, client) = (member.peer.to_string(), member.client.to_string());
     let added = node.call(&["RAFT.NODE", "ADD", "2", "7", &peer, &client]);
     assert_eq!(added, "+OK");
@@ -83,60 +84,15 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
         });
     };
     try_until("-ERR node 2 is to be upgraded first");
-    let exec = || {
-        let mut client = node.connect();
-        client.call(&["MULTI"]);
-        client.call(&["SET", "new", "entry"]);
-        client.call(&["EXEC"])
-    };
-    assert_eq!(exec(), "-ERR node 2 is to be upgraded first");
     // It is still sent what it can read.
-    greeter.wait_for_bytes(READS_FIRST);
-    assert_eq!(node.call(&["SET", "old", "entry"]), "+OK");
+    greeter.wait_for_bytes(READS_PREVIOUS);
+    assert_eq!(node.call(&["RAFT.UPGRADE"]), "+OK");
 
-    greeter.say(READS_SECOND);
-    wait_until("a transaction", || exec() == "+OK");
-    let script = |text| ["EVAL", text, "0"];
-    let increment = script("return redis.call('incr', 'n')");
-    assert_eq!(node.call(&increment), ":1");
-    let publish = script("redis.call('incr', 'n') redis.call('publish', 'news', 'text')");
-    for words in [
-        &["HSET", "h", "a", "1"][..],
-        &["XADD", "s", "*", "a", "1"],
-        &["PUBLISH", "news", "text"],
-        &["RENAME", "n", "m"],
-        &["LPUSH", "l", "a"],
-        &publish,
-    ] {
-        let answer = wait_for("a refusal", || {
-            Some(node.call(words)).filter(|answer| !answer.starts_with("-TRYAGAIN"))
-        });
-        assert_eq!(answer, "-ERR node 2 is to be upgraded first");
-    }
-    assert_eq!(node.call(&script("return redis.call('get', 'n')")), "1");
-
-    // A transaction that would switch budgets on takes place without them.
-    let mut client = node.connect();
-    client.send(format!("MULTI\r\n{}EXEC\r\n", "APPEND long x\r\n".repeat(20)).as_bytes());
-    assert!([(); 22].map(|()| client.answer())[21].ends_with(":20"));
-    // Strings keep their old bound.
-    let bound = || node.call(&["CONFIG", "GET", "proto-max-bulk-len"]);
-    wait_until("1 MiB", || bound().ends_with("\n1048576"));
-    assert_says(
-        client.call(&["SET", "long", &"x".repeat(1 << 21)]),
-        " node 2 is ",
-    );
-    let answer = client.call(&["APPEND", "long", &"x".repeat(1_000_000)]);
-    assert_eq!(answer, ":1000020");
-    let answer = client.call(&["APPEND", "long", &"x".repeat(50_000)]);
-    assert!(answer.ends_with("of 1048576 bytes"), "{answer}");
     greeter.say(READS_ALL);
     try_until("+OK");
-    assert_eq!(bound(), "proto-max-bulk-len\n16777216");
-    assert_eq!(exec(), "+OK");
     greeter.wait_for_bytes(READS_ALL);
     // The older program comes back: it would stop at the first entry that it does not know.
-    assert_eq!(greeter.say_until_refused(READS_FIRST), 0);
+    assert_eq!(greeter.say_until_refused(READS_PREVIOUS), 0);
     assert!(
         node.log().contains("node 2 is sent nothing"),
         "{}",
@@ -145,26 +101,39 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
     assert_eq!(node.call(&["RAFT.TRIAL"]), "+OK", "the log has one");
 }
 
-fn sums_stay_as_in_release_8_while_a_member_runs_that(protocol: &str) {
-    let [mut node, member] = [1, 2].map(Node::temporary);
-    node.found(protocol);
-    node.start_and_lead();
-    let greeter = Greeter::listen(&node, &member, 7, READS_SEVENTH);
-    let (peer, client) = (member.peer.to_string(), member.client.to_string());
+/// Adds a member that never connects.
+fn add_absent_member(node: &Node) {
+    let [peer, client] = free_addresses().map(|address| address.to_string());
     let added = node.call(&["RAFT.NODE", "ADD", "2", "7", &peer, &client]);
     assert_eq!(added, "+OK");
-    wait_until("the member's version", || {
-        node.call(&["RAFT.UPGRADE"]) == "-ERR node 2 is to be upgraded first"
-    });
+}
 
-    let sum = || {
-        node.call(&["DEL", "n"]);
-        node.call(&["INCRBYFLOAT", "n", "12345678901234567"])
-    };
-    wait_until("a rounded sum", || sum() == "12345678901234568");
-    assert_eq!(field(&node, "version").as_deref(), Some("4"));
-    greeter.say(READS_ALL);
-    wait_until("an exact sum", || sum() == "12345678901234567");
+fn sums_are_exact_while_a_member_is_away(protocol: &str) {
+    const SUM: &str = "12345678901234567";
+    for words in [
+        &["INCRBYFLOAT", "n", SUM][..],
+        &["HINCRBYFLOAT", "h", "n", SUM],
+    ] {
+        // Release 8 leaves the log at version 7, in which sums are rounded.
+        let nodes = [Node::alone(protocol)];
+        ask_leader(&nodes, &["GEOADD", "places", "0", "0", "origin"]);
+        add_absent_member(&nodes[0]);
+        assert_eq!(field(&nodes[0], "version").as_deref(), Some("7"));
+
+        assert_eq!(ask_leader(&nodes, words), SUM);
+        assert_eq!(field(&nodes[0], "version").as_deref(), Some("8"));
+    }
+}
+
+fn long_strings_are_taken_while_a_member_is_away(protocol: &str) {
+    let nodes = [Node::alone(protocol)];
+    add_absent_member(&nodes[0]);
+    assert_eq!(field(&nodes[0], "version").as_deref(), Some("1"));
+
+    let bound = nodes[0].call(&["CONFIG", "GET", "proto-max-bulk-len"]);
+    assert_eq!(bound, "proto-max-bulk-len\n16777216");
+    let answer = ask_leader(&nodes, &["SETRANGE", "long", "2000000", "x"]);
+    assert_eq!(answer, ":2000001");
 }
 
 /// Three voters that run the earlier release, made by it.
@@ -179,7 +148,7 @@ fn released_trio(protocol: &str) -> Vec<Node> {
 }
 
 /// The latest version of operations that a running node reads. The first release does not say.
-pub(crate) fn version_read_by(node: &Node) -> u8 {
+fn version_read_by(node: &Node) -> u8 {
     node.connect();
     field(node, "reads").map_or(1, |version| version.parse().unwrap())
 }

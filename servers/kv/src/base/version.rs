@@ -3,11 +3,13 @@
 //! A node that cannot decode a log entry stops, and stops again at every restart. So each operation
 //! has a [`Version`], and each node reports the latest that it supports when a peer
 //! [connects](crate::io::transport::handshake). The leader
-//! [refuses](crate::replicate::replica::Replica::objection) a version newer than any in the log
-//! until all members are connected and support it. From then on an older node is
-//! [cut off](crate::io::transport::Links::require), so that it receives nothing that would stop it.
+//! [refuses](crate::replicate::replica::Replica::objection) a version that the previous release
+//! lacks until all members are connected and support it. Once the log has that version, an older
+//! node is [cut off](crate::io::transport::Links::require), so that it receives nothing that would
+//! stop it.
 //!
-//! A group whose log holds only the first version can thus still have members of the older release.
+//! No member is asked about a version up to [`Version::READ_BY_ALL`]. A member that is away may
+//! still run a release that lacks it, but such a member is refused until it is upgraded.
 //!
 //! The *kinds* below are the first byte of an encoded operation. The module
 //! [`operation`](crate::state::operation) has their table.
@@ -37,6 +39,9 @@ impl Version {
     pub const SEVENTH: Self = Self(7);
     /// Kind 66. From its first operation on, `INCRBYFLOAT` and `HINCRBYFLOAT` add in decimal.
     pub const EIGHTH: Self = Self(8);
+    /// The latest version that the previous release decodes. Every peer decodes it, because
+    /// `node-io` refuses older releases.
+    pub const READ_BY_ALL: Self = Self::EIGHTH;
     /// The version of an operation that exists only to test upgrades.
     #[cfg(feature = "trial")]
     pub const TRIAL: Self = Self(200);

@@ -167,9 +167,7 @@ impl Admission<'_> {
         }
     }
 
-    /// Proposes the entry that makes the replicas check the budget of all later entries. The engine
-    /// refuses that entry while a member may run an earlier release, and then only the leader
-    /// checks.
+    /// Proposes the entry that makes the replicas check the budget of all later entries.
     fn enforce_budget(&mut self) -> Taken {
         // From this version of the log on, every entry is checked already.
         if self.engine.store().version() >= Version::FOURTH {

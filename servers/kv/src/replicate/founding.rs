@@ -3,9 +3,7 @@
 //! - `Restoring`: a group that was restored with a list of members takes no write until all of them
 //!   are voters.
 //! - `New`: the group raises its log to the latest [`Version`] of operations, since it has no
-//!   earlier release to go back to. That needs every member to be connected, so it is done early,
-//!   once the third member has joined. A smaller group needs all its members for every write
-//!   anyway.
+//!   earlier release to go back to. It does so once the third member has joined.
 //! - `Over`: normal operation.
 //!
 //! Each node keeps its phase in the file `founding`. A node that joins copies it from

@@ -80,8 +80,8 @@ pub(crate) fn is_busy(engine: &dyn Replica) -> bool {
     engine.common().long.is_busy()
 }
 
-/// Proposes to raise the bounds if all members allow it. Returns whether the caller must wait for
-/// that entry.
+/// Proposes to raise the bounds if that is necessary. Returns whether the caller must wait for that
+/// entry.
 pub(crate) fn must_raise_bounds(engine: &mut dyn Replica) -> bool {
     must_raise(engine, Version::SEVENTH, &Write::RaiseBounds)
 }
@@ -91,8 +91,8 @@ pub(crate) fn must_make_sums_exact(engine: &mut dyn Replica) -> bool {
     must_raise(engine, Version::EIGHTH, &Write::ExactSums)
 }
 
-/// Proposes `entry`, which raises the log to `version`, if that is necessary and all members allow
-/// it. Returns whether the caller must wait.
+/// Proposes `entry`, which raises the log to `version`, if that is necessary and the group takes
+/// writes. Returns whether the caller must wait.
 fn must_raise(engine: &mut dyn Replica, version: Version, entry: &Write<'_>) -> bool {
     if engine.store().version() >= version || !engine.leads() || engine.objection(version).is_some()
     {
@@ -174,13 +174,8 @@ pub(super) fn write(
     // No cost estimate covers the work on a long write, so other requests wait for the next turn.
     outbox.spend(TURN_STEPS_MAX);
     bounds::check(&decoded.change, operation.len())?;
-    match engine.objection(decoded.change.version().max(Version::SEVENTH)) {
-        None => {}
-        // Parts need version 7, which the log cannot get now. But the write may fit one entry.
-        Some(_) if operation.len() <= FRAME_BYTES_MAX => {
-            return Ok(engine.write(write, reply, outbox, protocol));
-        }
-        Some(objection) => return Ok(refuse(outbox, protocol, &objection)),
+    if let Some(objection) = engine.objection(decoded.change.version().max(Version::SEVENTH)) {
+        return Ok(refuse(outbox, protocol, &objection));
     }
 
     let reply_to = ReplyHandle::reserve(outbox, reply.size() + operation.len(), protocol);

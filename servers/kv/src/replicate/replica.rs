@@ -144,7 +144,8 @@ pub trait Replica: Debug {
         if let Some(why) = Founding::obstacle(self) {
             return Some(format!("TRYAGAIN {why}"));
         }
-        if version <= self.links().version() {
+        if version <= self.links().version().max(Version::READ_BY_ALL) {
+            self.links().require(version);
             return None;
         }
 
@@ -172,14 +173,6 @@ pub trait Replica: Debug {
     /// The operations that have kept this node busy for a long time.
     fn slow_log(&self) -> &SlowLog {
         &self.common().pending.slow_log
-    }
-
-    /// The latest version that the log has, or that all connected members can decode.
-    fn readable(&self) -> Version {
-        let links = &self.common().peers.links;
-        let members = self.members();
-        let reads = members.iter().filter_map(|node| links.find(*node)?.reads());
-        reads.fold(Version::LATEST, Ord::min).max(links.version())
     }
 
     /// Submits a write. Once it is applied, the client is answered as `reply` describes.

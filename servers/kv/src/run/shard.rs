@@ -114,7 +114,7 @@ async fn propose(node: &Node, change: ShardChange<'_>) -> Answer {
     commit(node, Write::Shard(change)).await
 }
 
-/// Raises the log to [`Version::SEVENTH`]. Fails unless all members can read that version.
+/// Raises the log to [`Version::SEVENTH`].
 async fn raise_version(node: &Node) -> Answer {
     if node.look(|engine| engine.store().version()) >= Version::SEVENTH {
         return Ok(());

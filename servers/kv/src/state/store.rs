@@ -61,7 +61,8 @@ pub use crate::state::types::Value;
 
 pub use address::Address;
 pub(crate) use changes::count;
-pub use changes::{STRING_BYTES_MAX, VALUE_BYTES_MAX, string_bytes_max};
+use changes::string_bytes_max;
+pub use changes::{STRING_BYTES_MAX, VALUE_BYTES_MAX};
 pub use cost::Cost;
 pub(crate) use cost::{Estimate, ITEM_BYTES_MIN, is_long, total_len};
 pub use dump::Dump;

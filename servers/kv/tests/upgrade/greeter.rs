@@ -16,12 +16,8 @@ use tokio::time::timeout;
 
 use crate::support::{Node, block_on, wait_for, wait_until};
 
-/// The first version of operations.
-pub(super) const READS_FIRST: u8 = 1;
-/// The version that has transactions, and neither hashes nor streams.
-pub(super) const READS_SECOND: u8 = 2;
-/// The version of releases 4 to 8.
-pub(super) const READS_SEVENTH: u8 = 7;
+/// The version of operations that the previous release reads.
+pub(super) const READS_PREVIOUS: u8 = 8;
 /// The version that has all there is in these tests.
 pub(super) const READS_ALL: u8 = 200;
 

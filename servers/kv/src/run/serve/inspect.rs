@@ -11,7 +11,7 @@ use resp::encode::Encoder;
 use super::Service;
 use crate::io::slow_log;
 use crate::state::command::{self, Command, settings};
-use crate::state::store::string_bytes_max;
+use crate::state::store::STRING_BYTES_MAX;
 
 impl Service<'_> {
     /// Answers `CONFIG GET` for the patterns in `names`. This supplies the node's variable
@@ -20,10 +20,7 @@ impl Service<'_> {
         let current: [(_, &dyn ToString); _] = [
             ("maxmemory", &self.node.quota.max()),
             ("notify-keyspace-events", &self.engine.hub().notifications()),
-            (
-                "proto-max-bulk-len",
-                &string_bytes_max(self.engine.readable()),
-            ),
+            ("proto-max-bulk-len", &STRING_BYTES_MAX),
             (
                 "slowlog-log-slower-than",
                 &self.engine.slow_log().threshold_micros(),

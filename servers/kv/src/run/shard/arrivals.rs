@@ -17,13 +17,6 @@ use crate::run::node::Node;
 use crate::state::operation::ShardChange;
 use crate::state::store::Arrival;
 
-/// The error text for a shard whose members cannot all decode the version that a batch needs.
-pub(super) fn outdated(shard: u16) -> String {
-    format!(
-        "UPGRADE shard {shard} cannot hold strings above 1 MiB until all its nodes are upgraded"
-    )
-}
-
 /// Whether an error will persist until an operator acts.
 pub(super) fn is_refusal(error: &str) -> bool {
     error.starts_with("OOM ") || error.starts_with("UPGRADE ")
@@ -37,36 +30,25 @@ fn reserve(node: &Node, move_id: (u16, u64), bytes: u64) -> Answer {
 
 /// Prepares for a batch: raises the log's version if the keys need that, and reserves their memory.
 pub(super) async fn accept(node: &Node, need: Need) -> Answer {
-    let own_id = with_shard(node, |own| own.id());
-    let outdated = || outdated(own_id.unwrap_or_default());
     match Version::new(need.version) {
-        version if version > Version::SEVENTH => return Err(outdated()),
-        Version::SEVENTH => {
-            // `ERR` means that a member runs an earlier release. Other errors are transient.
-            let explain = |why: String| {
-                if why.starts_with("ERR") {
-                    outdated()
-                } else {
-                    why
-                }
-            };
-            raise_version(node).await.map_err(explain)?;
+        version if version > Version::SEVENTH => {
+            let shard = with_shard(node, |own| own.id()).unwrap_or_default();
+            return Err(format!(
+                "UPGRADE shard {shard} cannot hold these keys until all its nodes are upgraded"
+            ));
         }
+        Version::SEVENTH => raise_version(node).await?,
         _ => {}
     }
     reserve(node, (need.source, need.number), need.bytes)
 }
 
-/// Reserves memory for the piece's move, and commits the piece. A source of version 6 states no
-/// `need`, so the total of the encoded bytes is reserved, which the keys take at least.
-pub(super) async fn store(node: &Node, piece: ShardChange<'_>, need: Option<Need>) -> Answer {
-    let ShardChange::Piece { of, total, .. } = piece else {
+/// Reserves memory for the piece's move, and commits the piece.
+pub(super) async fn store(node: &Node, piece: ShardChange<'_>, need: Need) -> Answer {
+    let ShardChange::Piece { .. } = piece else {
         return Err("ERR only a piece can be offered".into());
     };
-    match need {
-        Some(need) => accept(node, need).await?,
-        None => reserve(node, (of.source, of.number), total)?,
-    }
+    accept(node, need).await?;
     propose(node, piece).await
 }
 

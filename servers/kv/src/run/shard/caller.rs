@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::Answer;
 use super::link::Link;
-use super::request::{Envelope, Request, Response, UNREADABLE, encode, unreadable};
+use super::request::{Envelope, FULL_STOP, Request, Response, UNREADABLE, encode, unreadable};
 use crate::replicate::gate::WAITING_TIME_MAX;
 use crate::run::node::Node;
 use crate::state::operation::Layout;
@@ -23,7 +23,7 @@ use crate::state::store::{Peer, Shard, View};
 pub(super) enum Failure {
     /// No leader was found. A `Publish` has then certainly not arrived.
     Unreachable(String),
-    /// One of the two nodes cannot read the other's message, as with an earlier release.
+    /// One of the two nodes cannot read the other's message.
     Unreadable(String),
     /// The leader has refused the request, and a retry will not help.
     Refused(String),
@@ -47,10 +47,8 @@ impl Failure {
 impl From<Failure> for String {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::Unreachable(text)
-            | Failure::Unreadable(text)
-            | Failure::Refused(text)
-            | Failure::Other(text) => text,
+            Failure::Unreadable(text) => format!("{text}; {FULL_STOP}"),
+            Failure::Unreachable(text) | Failure::Refused(text) | Failure::Other(text) => text,
         }
     }
 }

@@ -183,7 +183,7 @@ async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered_at: 
             }
             failed
         }
-        // An earlier release cannot read the request. It is alive, but its health is unknown.
+        // The shard is alive. If its answer cannot be read, its health is unknown.
         answer => {
             node.sharding.missing.borrow_mut().remove(&id);
             *answered_at = Instant::now();

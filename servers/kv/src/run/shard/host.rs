@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::caller::with_timeout;
 use super::link::Link;
-use super::request::{Envelope, Request, Response, encode, unreadable};
+use super::request::{Envelope, FULL_STOP, Request, Response, encode, unreadable};
 use super::{Answer, arrivals, barrier, gossip, is_in_charge, propose, relay, view, with_shard};
 use crate::base::watch::Instant;
 use crate::replicate::replica::Replica;
@@ -195,13 +195,14 @@ async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
 
         Request::Commit { change } => match change {
             Admit { .. } | Take { .. } | Drop { .. } => propose(node, change).await?,
-            Piece { .. } => arrivals::store(node, change, None).await?,
+            // Only release 3 sends a piece without an offer.
+            Piece { .. } => return Err(format!("ERR a piece needs an offer; {FULL_STOP}")),
             Relay { .. } => relay::accept(node, change).await?,
             // Only this shard's own leader may propose the other changes.
             _ => return Err("ERR a shard decides that for itself".into()),
         },
         Request::Offer { need, piece } => match piece {
-            Some(piece) => arrivals::store(node, piece, Some(need)).await?,
+            Some(piece) => arrivals::store(node, piece, need).await?,
             None => arrivals::accept(node, need).await?,
         },
         Request::Publish { group, messages } => relay::deliver(node, group, messages).await?,

@@ -20,12 +20,11 @@ use hashring::handoff::{Move, Slots};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::arrivals::{is_refusal, outdated};
-use super::caller::{Caller, Failure};
+use super::arrivals::is_refusal;
+use super::caller::Caller;
 use super::request::{Need, Request};
 use super::troubles::{Stage, Troubles};
 use super::{Answer, TICK, gossip, is_in_charge, propose, raise_version, view, with_shard};
-use crate::base::version::Version;
 use crate::base::watch::Instant;
 use crate::run::node::Node;
 use crate::state::operation::{Plan, ShardChange};
@@ -41,8 +40,6 @@ struct Mover<'a> {
     node: &'a Node,
     /// The caller of the latest target, which keeps its link between batches.
     target: Option<Caller<'a>>,
-    /// The target of this batch runs a release that cannot read `Request::Offer`.
-    is_target_old: bool,
     /// The number of the move that this task has frozen and not yet begun to copy.
     frozen: Option<u64>,
     /// How far the latest attempt has come.
@@ -62,7 +59,6 @@ pub(super) async fn run(node: Rc<Node>) {
     let mut mover = Mover {
         node: &node,
         target: None,
-        is_target_old: false,
         frozen: None,
         stage: Stage::Freeze,
         copied: None,
@@ -224,7 +220,6 @@ impl<'a> Mover<'a> {
         let source = with_shard(node, Shard::id).unwrap_or(0);
         // Measuring the keys may take long, so it is done on another thread.
         let need = spawn_blocking(move || need_of(&cargo, source, number)).await;
-        self.is_target_old = false;
         self.offer(target, need.map_err(unencodable)?, None).await?;
         self.avoided.pop();
 
@@ -247,29 +242,15 @@ impl<'a> Mover<'a> {
         Ok(())
     }
 
-    /// Asks the target to reserve memory, and to store `piece` if there is one. A target whose
-    /// release supports only log version 6 cannot reserve, and is sent only the piece.
+    /// Asks the target to reserve memory, and to store `piece` if there is one.
     async fn offer(
         &mut self,
         target: u16,
         need: Need,
         piece: Option<ShardChange<'_>>,
     ) -> Answer<Vec<u8>> {
-        if !self.is_target_old {
-            match self
-                .caller(target)
-                .call(Request::Offer { need, piece })
-                .await
-            {
-                Err(Failure::Unreadable(_)) => self.is_target_old = true,
-                answer => return Ok(answer?),
-            }
-        }
-        match piece {
-            _ if Version::new(need.version) > Version::SIXTH => Err(outdated(target)),
-            Some(change) => Ok(self.caller(target).call(Request::Commit { change }).await?),
-            None => Ok(Vec::new()),
-        }
+        let offer = Request::Offer { need, piece };
+        Ok(self.caller(target).call(offer).await?)
     }
 
     /// Records that the current stage has succeeded, and enters the next.

@@ -20,7 +20,7 @@ use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 use super::caller::{Caller, Failure};
-use super::request::{Request, UNREADABLE, encode, unreadable};
+use super::request::{Request, encode, unreadable};
 use super::{Answer, TICK, outcome, propose, raise_version, submit, with_shard};
 use crate::base::outbox::Outbox;
 use crate::base::version::Version;
@@ -196,10 +196,8 @@ impl Sender<'_> {
             return Ok(());
         };
         let group = self.node.group.value();
-        let expected: Option<u64> = match self.caller.call(Request::Expected { group }).await {
-            Err(Failure::Unreadable(_)) => None,
-            body => Layout::take(&mut &body?[..]).map_err(unreadable)?,
-        };
+        let body = self.caller.call(Request::Expected { group }).await?;
+        let expected: Option<u64> = Layout::take(&mut &body[..]).map_err(unreadable)?;
 
         let next = self.next();
         let outgoing = self.outgoing();
@@ -278,7 +276,7 @@ impl Sender<'_> {
             let is_long = batch.numbered.len() > BATCH_BYTES_MAX;
             let is_sent = match self.caller.call(Request::Commit { change }).await {
                 Ok(_) => batch.first.is_some(),
-                // The target cannot take numbered messages yet.
+                // A target of release 9 answers so while its log is old and a member is away.
                 Err(Failure::Unreadable(_)) => false,
                 // A single message is too large for the target's log, so a retry is futile.
                 Err(Failure::Refused(why)) if is_long => {
@@ -307,16 +305,8 @@ impl Sender<'_> {
     }
 }
 
-/// Commits a batch of another shard. While a member of this group may run an earlier release, this
-/// fails as that release would, so that the sender falls back to unnumbered messages.
+/// Commits a batch of another shard.
 pub(super) async fn accept(node: &Node, change: ShardChange<'_>) -> Answer {
-    let objection = node.with_engine(|engine| {
-        let is_early = engine.store().version() < Version::SEVENTH;
-        is_early.then(|| engine.objection(Version::SEVENTH))?
-    });
-    if let Some(why) = objection {
-        return Err(format!("{UNREADABLE}: {why}"));
-    }
     raise_version(node).await?;
     propose(node, change).await
 }

@@ -27,7 +27,7 @@ pub(super) enum Request<'a> {
     Exchange { view: Option<&'a [u8]> },
     /// Asks for a view that reflects everything committed before the request.
     Survey,
-    /// Asks to commit `Admit`, `Piece`, `Take`, `Drop` or `Relay`.
+    /// Asks to commit `Admit`, `Take`, `Drop` or `Relay`.
     Commit { change: ShardChange<'a> },
     /// Asks whether all pieces of a move are decoded. The reply is the leader's client address if
     /// so, and empty until then.
@@ -35,13 +35,12 @@ pub(super) enum Request<'a> {
     /// Passes on unnumbered messages, each as its log index, its channel and its text.
     Publish { group: u64, messages: &'a [u8] },
     /// Asks to reserve memory for a batch, and then to commit `piece` if there is one. Every piece
-    /// is sent this way, so that a new leader reserves too. A node that supports only log version 6
-    /// answers [`UNREADABLE`].
+    /// is sent this way, so that a new leader reserves too.
     Offer {
         need: Need,
         piece: Option<ShardChange<'a>>,
     },
-    /// Asks any member for the health of its group. Earlier releases cannot read it.
+    /// Asks any member for the health of its group.
     Health,
     /// Asks for the sequence number of the next published message that the shard expects from
     /// `group`, if it knows one.
@@ -63,6 +62,9 @@ pub(super) struct Need {
 
 /// The start of the error with which every release answers a request that it does not know.
 pub(super) const UNREADABLE: &str = "ERR a message of another shard cannot be read";
+/// The advice when another shard may be too old. A link between shards states no release.
+pub(super) const FULL_STOP: &str =
+    "if the shards differ by more than one release, upgrade the cluster with a full stop";
 
 /// The response to a `Request`.
 #[derive(Debug)]

@@ -21,7 +21,7 @@ pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
 pub const STRING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The longest string in a log of this version.
-pub fn string_bytes_max(version: Version) -> usize {
+pub(super) fn string_bytes_max(version: Version) -> usize {
     if version >= Version::SEVENTH {
         STRING_BYTES_MAX
     } else {
