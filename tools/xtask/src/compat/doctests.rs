@@ -38,6 +38,8 @@ pub(super) fn run(context: &Context) -> Result<()> {
         // `cargo test` turns on all features but this one, which links only into firmware.
         let features = library.features().filter(|name| *name != "defmt");
         rustdoc.args(features.map(|name| format!("--cfg=feature={name:?}")));
+        // Some examples find their fixtures through this variable.
+        rustdoc.env("CARGO_MANIFEST_DIR", &folder);
         match tools::passed_tests(rustdoc.current_dir(&folder)) {
             Ok(names) if names.is_empty() => failed.push(library.library_name() + " has none"),
             Ok(names) => passed += names.len(),

@@ -121,9 +121,6 @@ impl Previous {
                     value.insert("path".into(), path.display().to_string().into());
                     value.insert("package".into(), library.name.as_str().into());
                     value.remove("version");
-                    if let Some(Value::Array(features)) = value.get_mut("features") {
-                        features.retain(|it| !it.as_str().is_some_and(|it| it.starts_with('_')));
-                    }
                 }
                 _ => self.redirect(value),
             }

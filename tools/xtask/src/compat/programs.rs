@@ -4,7 +4,7 @@
 //! They keep their own dependencies and test helpers, and only the libraries are today's.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use toml::{Table, Value};
@@ -77,6 +77,11 @@ fn examples_alone(library: &Member, source: &str) -> Table {
         .get("example")
         .and_then(Value::as_array)
         .cloned();
+    // Tests declare programs of their own as examples, outside the folder `examples`.
+    if let Some(examples) = &mut examples {
+        let path = |example: &Value| example.get("path")?.as_str().map(PathBuf::from);
+        examples.retain(|it| path(it).is_none_or(|path| path.starts_with("examples")));
+    }
     let required = examples
         .iter_mut()
         .flatten()
@@ -120,4 +125,21 @@ fn keep_members(root: &Path, members: &[&Member]) -> Result<()> {
 
 fn write_manifest(folder: &Path, manifest: &Table) -> Result<()> {
     Ok(fs::write(folder.join("Cargo.toml"), manifest.to_string())?)
+}
+
+#[test]
+fn a_program_of_the_tests_is_no_example() {
+    let manifest = toml::toml! {
+        package = { name = "a" }
+        example = [
+            { name = "found" },
+            { name = "moved", path = "examples/folder/moved.rs" },
+            { name = "tested", path = "tests/tested.rs" },
+        ]
+    };
+    let folder = String::new();
+    let alone = examples_alone(&Member { folder, manifest }, "");
+    let examples = alone["example"].as_array().unwrap().iter();
+    let names = Vec::from_iter(examples.filter_map(|it| it["name"].as_str()));
+    assert_eq!(names, ["found", "moved"]);
 }
