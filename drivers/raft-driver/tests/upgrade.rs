@@ -1,5 +1,5 @@
 //! Rolling upgrades: processes of a released service are replaced by today's, one at a time, and
-//! one is rolled back. The service is `upgrade/tuple_map.rs`, on Raft and on Paxos.
+//! one is rolled back. The service is the README's map, on Raft and on Paxos.
 //!
 //! `cargo xtask upgrade` builds both versions of both programs and runs these tests. The module
 //! `boards` does the same for a `Node` and for the runner.

@@ -23,10 +23,11 @@ fn variable(name: &str) -> &'static str {
 
 /// The number of groups that are settled, and whose member at this host knows a leader.
 fn whole_groups(node: &Node) -> usize {
-    // A release has a route in place of the socket.
-    let (groups, leader) = match node.program {
-        TODAY => (node.quorate("groups --json"), "/status/leader"),
-        _ => (node.operate("GET /groups", "").body, "/leader"),
+    // Releases up to 8 have a route in place of the socket.
+    let route = node.operate("GET /groups", "");
+    let (groups, leader) = match route.status {
+        404 => (node.quorate("groups --json"), "/status/leader"),
+        _ => (route.body, "/leader"),
     };
     let groups: Vec<Value> = serde_json::from_str(&groups).unwrap();
     let has_leader = |group: &Value| group.pointer(leader).is_some_and(|it| !it.is_null());

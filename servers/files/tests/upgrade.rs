@@ -95,19 +95,3 @@ async fn full_stop_of_files_loses_no_object() -> Result<()> {
     write_and_read(&cluster, &mut keys).await?;
     check_and_recover(cluster, keys).await
 }
-
-/// Release 3 has no tags.
-#[tokio::test]
-#[ignore = "cargo xtask full-stop"]
-async fn tags_are_refused_until_all_servers_with_the_metadata_know_them() -> Result<()> {
-    let (mut cluster, mut keys) = start_released().await?;
-    for id in [2, 3, 1] {
-        cluster.kill(id).await?;
-        cluster.serve(id)?;
-        write_and_read(&cluster, &mut keys).await?;
-        if id != 1 {
-            refused(untag(&cluster, id).await, "first upgrade every server");
-        }
-    }
-    cluster.until(async || untag(&cluster, 1).await).await
-}

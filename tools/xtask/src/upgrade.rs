@@ -28,6 +28,8 @@ pub(crate) const RELEASES: [&str; 9] = [
 ];
 /// The number of the previous release. Releases are numbered from 1.
 const PREVIOUS: usize = RELEASES.len();
+/// The latest release that today's programs refuse as a peer.
+const REFUSED: usize = PREVIOUS - 1;
 
 /// Tests that run the released build of a program.
 struct Program {
@@ -88,8 +90,8 @@ const BOARDS_FILES: [(&str, &str); 2] = [
 #[rustfmt::skip]
 const ROLLING: &[Program] = &[
     rolling("kv", &[
-        "upgrade::raft::", "upgrade::paxos::", "upgrade::succession::", "tls::upgrade::",
-        "cluster::room::slots_move_to_and_from",
+        "upgrade::raft::", "upgrade::paxos::", "upgrade::succession::any_",
+        "upgrade::succession::a_", "tls::upgrade::", "cluster::room::slots_move_to_and_from",
     ]),
     rolling("typed_map", &["upgrade::raft_servers_"]),
     rolling("paxos_map", &["upgrade::paxos_servers_"]),
@@ -107,26 +109,27 @@ const FULL_STOP: &[Program] = &[
     ]),
     program("typed_map", 3..=PREVIOUS, &["upgrade::full_stop::raft_servers_"]),
     program("paxos_map", 3..=PREVIOUS, &["upgrade::full_stop::paxos_servers_"]),
-    program("map", 2..=PREVIOUS, &["upgrade::full_stop::members_"]),
+    program("map", 2..=8, &["upgrade::full_stop::members_"]),
     program("service-counters", 4..=PREVIOUS, &["upgrade::full_stop_of_hosts_"]),
     program("mesh", 2..=PREVIOUS, &["processes::upgrade::full_stop_"]),
     program(FILES, 3..=PREVIOUS, &["upgrade::full_stop_of_files_"]),
 
     // Today's programs refuse these peers, and these releases refuse a converted directory.
-    program("kv", 1..=5, &[
+    program("kv", 1..=REFUSED, &[
         "upgrade::full_stop::raft::old_peers_", "upgrade::full_stop::paxos::old_peers_",
     ]),
     program("kv", 1..=2, &["upgrade::full_stop::converted_"]),
     program("mesh", 2..=2, &["processes::upgrade::converted_"]),
 
-    // A restored cluster can meet the original, whichever release that runs.
-    program("kv", 3..=7, &["upgrade::succession::any_"]),
-    program("kv", 5..=7, &["upgrade::succession::a_"]),
+    // A restored cluster or a wiped founder can meet the original, also one that is refused.
+    program("kv", 3..=REFUSED, &["upgrade::succession::any_"]),
+    program("kv", 5..=REFUSED, &["upgrade::succession::a_"]),
+    program("kv", 8..=REFUSED, &[
+        "upgrade::raft::a_wiped_founder_", "upgrade::paxos::a_wiped_founder_",
+    ]),
 
-    // Only a program of these releases reaches the code that allows for what they lack.
-    program("kv", 3..=3, &["cluster::room::slots_move_to_and_from"]),
-    program("kv", 6..=6, &["tls::upgrade::any_"]),
-    program(FILES, 3..=3, &["upgrade::tags_"]),
+    // These releases restore without an intent.
+    program("kv", 5..=8, &["upgrade::succession::the_intent_"]),
 ];
 
 /// The tests that run for at least one release.
@@ -146,10 +149,15 @@ const EXAMPLES: [(&str, &str, &str); 3] = [
     ("paxos_map", "paxos-driver", "examples/services"),
 ];
 
-/// The source of the releases' two maps, as an example that is built with today's libraries.
-const TUPLE_MAP: &str = "tuple_map";
-/// Those maps, with their protocols. The tests find today's in the variables `<NAME>_TODAY`.
+/// The folders that have those crates: up to release 8, and since release 9.
+const DRIVER_FOLDERS: [&str; 2] = [".", "drivers"];
+
+/// The two maps, with their protocols. The tests find today's in the variables `<NAME>_TODAY`.
 const MAPS: [(&str, &str); 2] = [("typed_map", "raft"), ("paxos_map", "paxos")];
+/// The example that stands in for today's maps beside those that store tuples.
+const TUPLE_MAP: &str = "tuple_map";
+/// The releases whose maps store tuples.
+const WITH_TUPLES: RangeInclusive<usize> = 3..=8;
 
 /// In which order three nodes are replaced.
 const QUICK: &str = "231";
@@ -179,14 +187,9 @@ pub(crate) fn full_stop(context: &Context) -> Result<()> {
 }
 
 fn run(context: &Context, programs: &[Program], orders: &str) -> Result<()> {
-    let words = ["build", "--example", TUPLE_MAP];
-    context.run(&mut unit::optimised(context, Tiers::Slow, &words)?)?;
-    let (scratch, mut maps) = (Scratch::new("maps")?, Vec::new());
-    for (name, protocol) in MAPS {
-        let program = context.target.join("debug/examples").join(TUPLE_MAP);
-        let script = format!("#!/bin/sh\nexec {program:?} \"$@\" {protocol}\n");
-        maps.push((variable(name, "TODAY"), scratch.script(name, &script)?));
-    }
+    let mut cargo = unit::optimised(context, Tiers::Slow, &["build", "--example", TUPLE_MAP])?;
+    context.run(cargo.args(MAPS.iter().flat_map(|(name, _)| ["--example", name])))?;
+    let (scratch, examples) = (Scratch::new("maps")?, context.target.join("debug/examples"));
     for (number, release) in (1..).zip(RELEASES) {
         let programs = programs.iter().filter(|it| it.releases.contains(&number));
         for test_program in [ALL_TESTS, unit::FILES] {
@@ -201,7 +204,16 @@ fn run(context: &Context, programs: &[Program], orders: &str) -> Result<()> {
             for Program { name, .. } in &programs {
                 cargo.env(variable(name, "RELEASED"), released.join(name));
             }
-            cargo.envs(maps.clone());
+            for (name, protocol) in MAPS {
+                let today = if WITH_TUPLES.contains(&number) {
+                    let program = examples.join(TUPLE_MAP);
+                    let script = format!("#!/bin/sh\nexec {program:?} \"$@\" {protocol}\n");
+                    scratch.script(name, &script)?
+                } else {
+                    examples.join(name)
+                };
+                cargo.env(variable(name, "TODAY"), today);
+            }
             let tests: Vec<_> = programs.iter().flat_map(|it| it.tests).copied().collect();
             run_ignored(context, cargo.env("UPGRADE_ORDERS", orders), &tests)?;
         }
@@ -257,8 +269,8 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
     }
     extract(context, release, &source)?;
     for (name, library, host) in EXAMPLES {
-        let example = source.join(format!("{library}/examples/{name}.rs"));
-        if example.exists() {
+        let path = |folder| source.join(format!("{folder}/{library}/examples/{name}.rs"));
+        if let Some(example) = DRIVER_FOLDERS.map(path).iter().find(|it| it.exists()) {
             fs::copy(example, source.join(format!("{host}/src/bin/{name}.rs")))?;
         }
     }

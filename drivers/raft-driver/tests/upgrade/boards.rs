@@ -223,7 +223,7 @@ fn upgrade(firmware: Firmware, [first, second, last]: [usize; 3]) {
 
 #[test]
 #[ignore = "cargo xtask upgrade"]
-fn nodes_that_send_their_group_are_replaced_one_at_a_time() {
+fn nodes_are_replaced_one_at_a_time() {
     for order in orders() {
         let firmware = Firmware {
             name: "node",

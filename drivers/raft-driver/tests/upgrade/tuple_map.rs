@@ -1,5 +1,5 @@
-//! The README's map as the releases up to 8 showed it, with tuples. The upgrade tests run it on
-//! today's libraries, beside those releases. Its arguments are the id, and `raft` or `paxos`.
+//! The README's map as the releases up to 8 showed it, with tuples. After a full stop, it opens
+//! their directories with today's libraries. Its arguments are the id, and `raft` or `paxos`.
 
 use std::collections::BTreeMap;
 use std::error::Error;

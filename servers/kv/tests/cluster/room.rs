@@ -1,10 +1,10 @@
-//! Moves to shards that are short of memory, down, or of an earlier release.
+//! Moves to shards that are short of memory, down, or of the previous release.
 
 use std::path::Path;
 
 use super::{add, assert_refused, call, cluster, field};
 use crate::support::{Node, folder, group, in_shell, wait_until};
-use crate::upgrade::{Program, version_read_by};
+use crate::upgrade::Program;
 
 /// The slots of the tags `{a}` and `{b}`.
 const A: &str = "15495";
@@ -168,12 +168,8 @@ fn slots_move_to_and_from_a_released_shard_and_during_its_upgrade() {
         cluster(new, &format!("move --slots {A} --to {target} --rate 0"));
     }
     let long = &format!("move --slots {B} --to 2 --rate 0");
-    if version_read_by(old) < 7 {
-        assert_refused(new, long, "until all its nodes are upgraded");
-    } else {
-        cluster(new, long);
-        cluster(new, &format!("move --slots {B} --to 1 --rate 0"));
-    }
+    cluster(new, long);
+    cluster(new, &format!("move --slots {B} --to 1 --rate 0"));
     hold(new, "given", &format!("2 {A}"));
     Program::Today.replace(old);
     must(new, "SHARD HOLD none");

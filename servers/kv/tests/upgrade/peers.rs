@@ -1,4 +1,4 @@
-//! What the handshake does between nodes of this release and of the previous one.
+//! What the handshake does between nodes of this release and of an earlier one.
 
 use std::fs;
 

@@ -93,8 +93,8 @@ fn a_successor_at_a_new_address_stops_released_members() {
 }
 
 #[test]
-#[ignore = "cargo xtask upgrade"]
-fn a_group_that_the_release_has_restored_is_inferred_at_its_upgrade() {
+#[ignore = "cargo xtask full-stop"]
+fn the_intent_of_a_group_that_the_release_has_restored_is_inferred_at_its_upgrade() {
     let root = tempfile::tempdir().unwrap();
     let (mut old, from) = released_group(&root, 2);
     old.iter_mut().for_each(Node::kill);
