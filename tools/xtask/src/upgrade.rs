@@ -123,7 +123,8 @@ const FULL_STOP: &[Program] = &[
 
     // A restored cluster or a wiped founder can meet the original, also one that is refused.
     program("kv", 3..=REFUSED, &["upgrade::succession::any_"]),
-    program("kv", 5..=REFUSED, &["upgrade::succession::a_"]),
+    program("kv", 5..=REFUSED, &["upgrade::succession::a_copy_"]),
+    program("kv", 6..=REFUSED, &["upgrade::succession::a_successor_"]),
     program("kv", 8..=REFUSED, &[
         "upgrade::raft::a_wiped_founder_", "upgrade::paxos::a_wiped_founder_",
     ]),

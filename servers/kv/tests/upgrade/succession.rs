@@ -1,5 +1,5 @@
 //! Successors and copies beside nodes of an earlier release. Those of releases 3 and 4 do not answer
-//! a probe, and those of release 5 judge a greeting by its address.
+//! a probe, and those of release 5 ignore a successor at a new address.
 
 use tempfile::TempDir;
 
