@@ -295,7 +295,15 @@ async fn check_hello(server: &Server, link: &Link) -> Result<Id, Refusal> {
         return Err(damaged());
     }
 
-    let checked = server.node.borrow_mut().handle_hello(frame);
+    let checked = if greeting.is_outdated() {
+        // Such a node must not enter the roster. Its hello can still show that this node's
+        // directory was wiped.
+        let checked = server.node.borrow_mut().check_hello(frame);
+        let outdated = peer::Refusal::Outdated(greeting.release);
+        checked.and(Err(Refusal::new(outdated.to_string())))
+    } else {
+        server.node.borrow_mut().handle_hello(frame)
+    };
     let cluster = greeting.identity.cluster.filter(|_| checked.is_ok());
     server
         .node

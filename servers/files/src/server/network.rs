@@ -294,14 +294,18 @@ impl Network {
                 continue;
             }
 
-            // Connections are one-way, so the replies need a route back.
             let from = peer.node().value();
-            self.connect(from, &peer.address);
-            // The server is back. Dial it now, and let replies queue instead of dropping them.
-            if let Some(route) = lock(&self.state).routes.get_mut(&from)
-                && route.failure.take().is_some()
-            {
-                route.redial.notify_one();
+            // `accept` refuses an outdated server. If it were dialled at once, it would do the same
+            // in turn.
+            if !peer.is_outdated() {
+                // Connections are one-way, so the replies need a route back.
+                self.connect(from, &peer.address);
+                // The server is back. Dial it now, and let replies queue instead of dropping them.
+                if let Some(route) = lock(&self.state).routes.get_mut(&from)
+                    && route.failure.take().is_some()
+                {
+                    route.redial.notify_one();
+                }
             }
             link.accept(PROTOCOL);
             tokio::spawn(Arc::clone(self).receive(from, link, Arc::clone(&handler)));

@@ -110,6 +110,16 @@ impl<D: Directory> Node<D> {
     /// # Errors
     /// This node refuses the connection, or the frame is the peer's refusal.
     pub fn handle_hello(&mut self, frame: Frame<'_>) -> Result<Id, Refusal> {
+        let (from, roster) = self.check_hello(frame)?;
+
+        // The merged roster may show that this node is expelled.
+        self.on_roster(&roster);
+        self.failure()
+            .map_or(Ok(from), |why| Err(Refusal::new(why)))
+    }
+
+    /// The checks of [`handle_hello`](Self::handle_hello). Returns the sender and its roster.
+    pub(crate) fn check_hello(&mut self, frame: Frame<'_>) -> Result<(Id, Roster), Refusal> {
         let (from, to, roster) = match frame {
             Frame::Message(Message::Hello {
                 version: VERSION,
@@ -133,11 +143,7 @@ impl<D: Directory> Node<D> {
         check_expulsions(&self.meta.roster, (from, &roster))?;
         check_expulsions(&roster, (self.id, &self.meta.roster))
             .inspect_err(|refusal| self.handle_refusal(&refusal.why))?;
-
-        // The merged roster may show that this node is expelled.
-        self.on_roster(&roster);
-        self.failure()
-            .map_or(Ok(from), |why| Err(Refusal::new(why)))
+        Ok((from, roster))
     }
 
     /// Notes why a connection was refused. If this node has missed an expulsion, its writes may

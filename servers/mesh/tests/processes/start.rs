@@ -2,8 +2,11 @@
 
 use std::fs;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use mesh::node::{Node, Start};
+use node_io::Folder;
+use node_io::peer::{Dialer, History, Peers, Settings};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::sleep;
@@ -179,4 +182,32 @@ async fn the_handshake_of_release_2_is_refused() {
     {
         sleep(Duration::from_millis(10)).await;
     }
+}
+
+#[tokio::test]
+async fn a_newcomer_of_an_outdated_release_does_not_enter_the_roster() {
+    let root = tempfile::tempdir().unwrap();
+    let member = Process::found(root.path(), "1", "").await;
+    let before = member.ask(&["MESH.NODES"]).await;
+
+    let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    let folder = Folder::open(root.path().join("2")).unwrap();
+    let newcomer = Node::open(folder, "2".parse().unwrap(), &address, Start::Join).unwrap();
+    let identity = mesh::storage::identity(&newcomer.meta);
+    let peers = Peers::new(identity, Settings::new(&address), History::default(), 1).unwrap();
+    let mut dialer = Dialer::new(&peers, None);
+    let connection = dialer.connect(Instant::now(), member.peers, &newcomer.hello(None));
+    // A greeting ends with the number of its release.
+    let release = node_io::RELEASE.to_le_bytes();
+    let greeting = connection.poll_output().strip_suffix(&release).unwrap();
+    let greeting = [greeting, &(node_io::RELEASE - 2).to_le_bytes()].concat();
+
+    let mut stream = TcpStream::connect(member.peers).await.unwrap();
+    stream.write_all(&greeting).await.unwrap();
+    let mut answer = Vec::new();
+    while !String::from_utf8_lossy(&answer).contains("full stop") {
+        assert_ne!(stream.read_buf(&mut answer).await.unwrap(), 0, "{answer:?}");
+    }
+    assert_eq!(member.ask(&["MESH.NODES"]).await, before);
 }

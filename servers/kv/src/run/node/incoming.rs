@@ -33,8 +33,11 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
         return connection.refuse(INVALID).await;
     };
 
+    // `accept` refuses an outdated peer, so its hello must not count. It would end this node's
+    // pause, and the next dial would end the peer's, so the two would dial each other all the time.
     let peer = hello.from.node;
-    let link = note_hello(&node, &hello);
+    let is_counted = !connection.peer().is_outdated();
+    let link = is_counted.then(|| note_hello(&node, &hello)).flatten();
     connection.accept(&Welcome::OWN.encode());
     if let Some(link) = &link {
         link.incoming.update(|count| count + 1);
