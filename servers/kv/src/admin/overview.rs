@@ -274,7 +274,9 @@ mod tests {
             ("window", "200".to_owned()),
             ("window-used", "50".to_owned()),
             ("snapshot", "5".to_owned()),
+            ("version", "1".to_owned()),
             ("reads", "2".to_owned()),
+            ("release", "9".to_owned()),
         ];
         Status {
             fields: fields.map(|(name, value)| (name.to_owned(), value)).into(),
@@ -304,8 +306,8 @@ mod tests {
         let lines = [
             "group ab, led by node 1 in term 4",
             "id  standing  role    term  commit  applied  lag  mode     contact  window  snapshot  version  reads  clients at  release",
-            "1   voter     leader  4     9       8        -    -        -        25%     5         1        2      a:2         <5",
-            "2   voter     leader  3     9       8        2    probing  12 ms    25%     5         1        2      b:2         <5",
+            "1   voter     leader  4     9       8        -    -        -        25%     5         1        2      a:2         9",
+            "2   voter     leader  3     9       8        2    probing  12 ms    25%     5         1        2      b:2         9",
             "3   learner   -       -     -       -        9    -        -        -       -         -        -      c:2         -",
             "node 3 does not answer: c:2: refused",
             "",

@@ -11,8 +11,8 @@
 //!         | latest version of kv's own messages u8
 //! ```
 //!
-//! A later release may append fields to both messages. `node-io` refuses a peer whose release is too
-//! old.
+//! A later release may append fields to both messages. `node-io` refuses a peer whose release is
+//! too old.
 
 use node_io::peer::Greeting;
 use raft_core::{Identity, Incarnation, wire};

@@ -5,8 +5,9 @@
 //! missing. A new leader asks each shard where to resume. Publishers wait for a slow shard, but one
 //! that takes nothing for [`GIVING_UP_TIME`] misses messages, and is told so when it is back.
 //!
-//! Numbers need [`Version::SEVENTH`] in both logs. Until then, the node that has answered the
-//! client sends a message, and repeats it only if it cannot have arrived.
+//! Numbers need [`Version::SEVENTH`] in both logs. A leader of release 9 cannot raise its log while
+//! a member is away. The node that has answered the client then sends a message without a number,
+//! and repeats it only if it cannot have arrived.
 //!
 //! Each node keeps the published messages that it has applied in its `Outgoing` buffer. `gossip`
 //! runs `send` for each other shard (the *target*). On the target's leader, `host` calls `accept`
