@@ -24,8 +24,13 @@ const SERVER: &[&str] = &["server", "testing"];
 /// It moves data from one engine to the other.
 const LEGACY: &[&str] = &["legacy"];
 
-/// The one import of a later part. It keeps a call from blocking the thread of a test's cluster.
-const HOOK: &str = "crate::testing::refuse_to_block";
+/// The only paths that lead against the order.
+const EXCEPTIONS: [&str; 2] = [
+    // A call must not block the thread of a test's cluster.
+    "crate::testing::refuse_to_block",
+    // Programs find a `Stop` in the errors of `Files`.
+    "crate::server::report::error::reworded",
+];
 
 /// The modules of `server`.
 const SERVER_PARTS: &[&str] = &[
@@ -102,7 +107,9 @@ impl Layers {
             .lines()
             .flat_map(|line| [line.split("//").next().unwrap(), " "])
             .collect();
-        let code = code.replace(HOOK, "");
+        let code = EXCEPTIONS
+            .iter()
+            .fold(code, |code, path| code.replace(path, ""));
         let code = code.replace(&"super::".repeat(depth), self.prefix);
 
         let mut names = Vec::new();
