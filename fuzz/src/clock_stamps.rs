@@ -1,5 +1,6 @@
 //! Untrusted timestamps and versions: parsed, compared, joined, and fed to a correct clock.
 
+use std::assert_matches;
 use std::fmt::Debug;
 use std::num::NonZeroU64;
 
@@ -96,7 +97,7 @@ fn joins<T: Clone + PartialEq + Debug, E>(
             assert_eq!(left, right);
             for part in [one, other] {
                 let relation = causality(part, &left);
-                assert!(matches!(relation, Causality::Equal | Causality::Before));
+                assert_matches!(relation, Causality::Equal | Causality::Before);
             }
         }
         (Err(_), Err(_)) => assert_eq!((&left, &right), (one, other), "nothing changed"),
@@ -148,10 +149,10 @@ fn siblings(data: &[u8]) {
         match set.sync(&other) {
             Ok(()) => {
                 let context = set.context();
-                assert!(matches!(
+                assert_matches!(
                     other.context().causality(context),
                     Causality::Equal | Causality::Before
-                ));
+                );
             }
             Err(_) => assert_eq!(set, before),
         }

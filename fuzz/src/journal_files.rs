@@ -1,5 +1,7 @@
 //! node-io's journal: a history with faults, and then damage to one of its files.
 
+use std::assert_matches;
+
 use harness::journal_histories::{Counters, Damage, Step, World, small_options};
 use node_io::journal::{BLOCK_BYTES, Batch, Options};
 use node_io::testing::SimulatedDirectory;
@@ -102,7 +104,7 @@ fn start_forged(directory: &SimulatedDirectory, options: Options, counters: &Cou
     let mut journal = match opened {
         Ok((journal, _)) => journal,
         Err(error) => {
-            assert!(matches!(error, Error::Damaged { .. }), "{error}");
+            assert_matches!(error, Error::Damaged { .. }, "{error}");
             assert!(directory.files() == files);
             return counters.add("forgery refused");
         }

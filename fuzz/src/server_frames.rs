@@ -207,12 +207,14 @@ fn forge_snapshot(cluster: &mut Cluster<Map>, id: u64, bytes: &mut Bytes<'_>) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn forged_commands_and_snapshots_reach_their_decoders() {
         let cluster = play(&harness::corpus::committed("server_frames")["unreadable-command"]);
-        assert!(matches!(cluster.stop_reason(1), Some(Stop::State(_))));
+        assert_matches!(cluster.stop_reason(1), Some(Stop::State(_)));
         let mut cluster = play(&harness::corpus::committed("server_frames")["short-snapshot"]);
         let error = cluster.try_restart(1).unwrap_err().to_string();
         assert!(error.contains("cannot be used"), "{error}");

@@ -1,5 +1,7 @@
 //! node-io's snapshot files: written in chunks, damaged, and read at any offset.
 
+use std::assert_matches;
+
 use harness::journal_histories::Damage;
 use node_io::Error;
 use node_io::snapshot::{Reader, Writer};
@@ -64,7 +66,7 @@ pub fn snapshot_files(data: &[u8]) {
         match (written.get(offset..offset + part.len()), read) {
             (Some(expected), Ok(())) => assert!(part == expected),
             (Some(_), Err(error)) => check(error),
-            (None, read) => assert!(matches!(read, Err(Error::Misuse(_)))),
+            (None, read) => assert_matches!(read, Err(Error::Misuse(_))),
         }
     }
     let mut all = vec![0; written.len()];

@@ -4,6 +4,7 @@
 //! Run it with `cargo run --example group`. Everything is in one process: the network is a list of
 //! frames, each disk is a list of records, and each step takes a millisecond.
 
+use std::assert_matches;
 use std::error::Error;
 
 use raft_core::clocks::{Duration, Instant};
@@ -172,7 +173,7 @@ fn main() -> Done {
     group.run(|nodes| nodes.iter().any(|node| node.outcome.is_some()))?;
     let reader = group.nodes.iter().find(|node| node.outcome.is_some());
     let reader = reader.ok_or("no reader")?;
-    assert!(matches!(reader.outcome, Some(ReadOutcome::Ready { .. })));
+    assert_matches!(reader.outcome, Some(ReadOutcome::Ready { .. }));
     assert_eq!(reader.state, ["one", "two"]);
     println!("{} holds {:?}", reader.raft.identity().node, reader.state);
     Ok(())

@@ -1,6 +1,8 @@
 //! Checks that nothing allocates while a group of three, with arrays for buffers, commits ten
 //! thousand entries.
 
+use std::assert_matches;
+
 use clocks::{Duration, Instant};
 use harness::allocator::{Counting, counted};
 use quorum::NodeId;
@@ -138,7 +140,7 @@ impl Trio {
             let message = wire::decode(&frame.bytes[..frame.len]).expect("our own frame");
             let machine = &mut self.machines[frame.to as usize - 1];
             let piece = machine.handle_message(self.now, NodeId::new(frame.from), message);
-            assert!(matches!(piece, Ok(None)), "no snapshot is needed");
+            assert_matches!(piece, Ok(None), "no snapshot is needed");
             self.received += 1;
         }
     }

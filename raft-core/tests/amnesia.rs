@@ -1,5 +1,7 @@
 //! A member that has lost acknowledged entries learns that from its leader.
 
+use std::assert_matches;
+
 use quorum::NodeId;
 use raft_core::error::{Fault, FrameError};
 use raft_core::{Acknowledged, GroupId, Identity, Incarnation, LogIndex, Ready, Term, wire};
@@ -166,5 +168,5 @@ fn statement_stops_only_the_member_that_lacks_its_entry() {
     assert_eq!(handle(Past::new(2).log(&[1, 1, 2]), &FRAME), Ok(()));
     assert_eq!(handle(Past::new(3), &FRAME), Ok(()));
     let cut = handle(lacking(), &FRAME[..43]);
-    assert!(matches!(cut, Err(FrameError::Malformed(_))));
+    assert_matches!(cut, Err(FrameError::Malformed(_)));
 }

@@ -1,5 +1,7 @@
 //! Canonical forms: equal for equivalent states, different otherwise, and preserved by equal input.
 
+use std::assert_matches;
+
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::canonical::{AsTheyAre, Names};
@@ -203,7 +205,7 @@ fn messages_have_forms() {
     let now = world.now;
     let mut appends = Vec::new();
     while let Some(transmit) = world.raft(1).poll_transmit(now, Ready::All) {
-        assert!(matches!(transmit.message.body, Body::Append(_)));
+        assert_matches!(transmit.message.body, Body::Append(_));
         let mut frame = [0; support::FRAME];
         let bytes = wire::encode(&transmit.message, &mut frame).unwrap();
         appends.push((transmit.to, bytes.to_vec()));

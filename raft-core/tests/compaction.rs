@@ -1,5 +1,7 @@
 //! When a snapshot is due, and when compaction waits for members.
 
+use std::assert_matches;
+
 use quorum::NodeId;
 use raft_core::error::{ChangeError, ReconfigureError};
 use raft_core::{Change, LogIndex, Standing};
@@ -241,7 +243,7 @@ fn count_of_overtaken_transfers_ends_with_the_leadership() {
     let prev = solo.last().0;
     solo.win();
     let sent = solo.say(2, solo.term(), reject(0, 1, prev, (0, 0))).to(2);
-    assert!(matches!(sent[..], [Msg::Chunk { .. }]), "{sent:?}");
+    assert_matches!(sent[..], [Msg::Chunk { .. }]);
     strand(&mut solo);
 }
 

@@ -1,5 +1,7 @@
 //! Flow control: the limits hold, and everything that was counted is released.
 
+use std::assert_matches;
+
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::error::{ConfigError, ProposeError};
@@ -224,10 +226,7 @@ fn held_back_member_gets_the_snapshot_after_a_compaction() {
     solo.raft.compact(solo.raft.delivered(), 5, 0).unwrap();
     solo.tick(20);
     let outcome = solo.drain();
-    assert!(
-        matches!(outcome.to(2)[..], [Msg::Chunk { .. }]),
-        "{outcome:?}"
-    );
+    assert_matches!(outcome.to(2)[..], [Msg::Chunk { .. }], "{outcome:?}");
 }
 
 /// A new term starts with nothing in flight.

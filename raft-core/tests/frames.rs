@@ -1,6 +1,8 @@
 //! The frame API behaves exactly like the message API plus encoding and decoding. The harness in
 //! `support` also checks this for everything that other tests send.
 
+use std::assert_matches;
+
 use clocks::{Duration, Instant, Jitter};
 use quorum::NodeId;
 use raft_core::error::FrameError;
@@ -113,7 +115,7 @@ fn short_buffer_is_refused_and_nothing_changes() {
     assert_eq!(refused, Err(EncodeError::BufferTooSmall { needed }));
     assert!(*raft == before, "no change on error");
     let sent = raft.poll_draft(now, Ready::All, &mut buffer[..needed]);
-    assert!(matches!(sent, Ok(Some(_))), "and the entry still leaves");
+    assert_matches!(sent, Ok(Some(_)), "and the entry still leaves");
 }
 
 #[test]

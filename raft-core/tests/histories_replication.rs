@@ -8,6 +8,8 @@
 //! | C-35, C-36, C-41, C-48 | not in the catalogue |
 //! | C-46 | one write is in flight at a time; `late_write_completion_changes_nothing` covers the rest |
 
+use std::assert_matches;
+
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::error::ProposeError;
@@ -250,15 +252,13 @@ fn follower_without_room_gets_the_snapshot_after_a_compaction() {
     solo.tick(20);
     solo.drain();
     let outcome = solo.say(2, 1, reject(1, 2, 6, (1, 1)));
-    assert!(
-        matches!(
-            outcome.to(2)[..],
-            [Msg::Chunk {
-                last: (6, 1),
-                size: 10,
-                ..
-            }]
-        ),
+    assert_matches!(
+        outcome.to(2)[..],
+        [Msg::Chunk {
+            last: (6, 1),
+            size: 10,
+            ..
+        }],
         "{outcome:?}"
     );
 }
@@ -300,7 +300,7 @@ fn empty_heartbeat_ends_the_probing() {
 fn acknowledgement_ends_the_snapshot() {
     let mut solo = Past::new(1).base(5, 1, b"snapshot").log(&[1]).lead();
     let outcome = solo.say(2, 2, reject(0, 1, 6, (0, 0)));
-    assert!(matches!(outcome.to(2)[..], [Msg::Chunk { .. }]));
+    assert_matches!(outcome.to(2)[..], [Msg::Chunk { .. }]);
     // It has the snapshot and no more, or an entry beyond it.
     let mut exact = solo.clone();
     let outcome = exact.say(2, 2, ack(5, 1));

@@ -7,6 +7,8 @@
 //! | E-75 | no storage is queried for a range: entries are borrowed from the window, which has its own model test |
 //! | E-77 (first read) | in `reads`; the election of a lone voter is `restarted_lone_voter_is_established_only_after_its_first_commit` |
 
+use std::assert_matches;
+
 use clocks::Duration;
 use raft_core::error::RestoreError;
 use raft_core::{DropReason, EntryId, HardState, LogIndex, Recovered, Role, Snapshot, Term};
@@ -21,10 +23,7 @@ fn follower_that_lacks_the_last_compacted_entry_gets_the_snapshot() {
     let leader = || Past::new(1).base(5, 1, b"snapshot").log(&[1]).lead();
     // What the follower lacks is the last entry of the snapshot.
     let outcome = leader().say(2, 2, reject(0, 1, 6, (4, 1)));
-    assert!(matches!(
-        outcome.to(2)[..],
-        [Msg::Chunk { last: (5, 1), .. }]
-    ));
+    assert_matches!(outcome.to(2)[..], [Msg::Chunk { last: (5, 1), .. }]);
     // It has exactly the snapshot: the rest of the log follows.
     let outcome = leader().say(2, 2, reject(0, 1, 6, (5, 1)));
     let rest = [commands(6, &[1]), vec![(2, Item::NoOp)]].concat();
@@ -198,13 +197,13 @@ fn follower_catches_up_after_a_crash_during_a_snapshot() {
 fn lost_chunk_is_sent_again() {
     let mut solo = Past::new(1).base(5, 1, b"snapshot").lead();
     let first = solo.say(2, 2, reject(0, 1, 5, (0, 0))).to(2);
-    assert!(matches!(first[..], [Msg::Chunk { offset: 0, .. }]));
+    assert_matches!(first[..], [Msg::Chunk { offset: 0, .. }]);
     assert_eq!(solo.drain().sent, []);
     solo.tick(20);
     let contact = append((5, 1), 5, 2, &[]);
     assert_eq!(solo.drain().to(2), [contact]);
     let again = solo.say(2, 2, reject(0, 2, 5, (0, 0))).to(2);
-    assert!(matches!(again[..], [Msg::Chunk { offset: 0, .. }]));
+    assert_matches!(again[..], [Msg::Chunk { offset: 0, .. }]);
 }
 
 /// E-74: stale responses kept moving the snapshot offset, so the transfer never finished.

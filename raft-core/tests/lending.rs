@@ -1,5 +1,7 @@
 //! Catch-up from storage: the driver serves compacted entries to lagging members.
 
+use std::assert_matches;
+
 use clocks::{Duration, Jitter};
 use quorum::NodeId;
 use raft_core::error::LendError;
@@ -89,7 +91,7 @@ fn lagging_member_is_served_from_storage() {
 fn nothing_is_asked_of_a_driver_that_does_not_lend() {
     let mut solo = leader(Past::new(1));
     let outcome = solo.say(2, 2, reject(0, 1, 10, (3, 1)));
-    assert!(matches!(outcome.to(2)[..], [Msg::Chunk { .. }]));
+    assert_matches!(outcome.to(2)[..], [Msg::Chunk { .. }]);
     assert_eq!(fetch(&mut solo), None);
 }
 
@@ -99,7 +101,7 @@ fn driver_that_declines_sends_the_snapshot() {
     let wanted = fetch(&mut solo).unwrap();
     solo.raft.decline(&wanted);
     let outcome = solo.drain();
-    assert!(matches!(outcome.to(2)[..], [Msg::Chunk { .. }]));
+    assert_matches!(outcome.to(2)[..], [Msg::Chunk { .. }]);
     // Nothing is fetched during the snapshot transfer, and a late batch is refused.
     solo.tick(20);
     solo.drain();

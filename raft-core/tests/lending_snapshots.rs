@@ -1,5 +1,7 @@
 //! A driver that keeps a long log and an old snapshot, and compacts the window without a snapshot.
 
+use std::assert_matches;
+
 use quorum::NodeId;
 use raft_core::{Fetch, LogIndex, Ready, Snapshot, wire};
 
@@ -70,7 +72,7 @@ fn heartbeat(leader: &mut Solo, follower: &mut Solo) {
     leader.tick(20);
     follower.tick(20);
     let sent = leader.drain().to(2);
-    assert!(matches!(sent[..], [Msg::Append { .. }]), "{sent:?}");
+    assert_matches!(sent[..], [Msg::Append { .. }]);
     exchange(leader, follower, sent);
 }
 
@@ -124,7 +126,7 @@ fn chunk_that_is_lost_does_not_take_the_heartbeat_with_it() {
     let mut leader = leader();
     leader.tick(20);
     chunk(&mut leader, snapshot(6), 0, 5).unwrap();
-    assert!(matches!(leader.drain().to(2)[..], [Msg::Append { .. }]));
+    assert_matches!(leader.drain().to(2)[..], [Msg::Append { .. }]);
 }
 
 #[test]
@@ -166,7 +168,7 @@ fn member_that_rejects_a_batch_is_served_again_after_a_chunk() {
     lend(&mut leader, &fetch, 1);
     // The leader offers the window's snapshot, which this driver does not have.
     let sent = leader.say(2, 2, reject(5, 1, 5, (4, 1))).to(2);
-    assert!(matches!(sent[..], [Msg::Chunk { size: u64::MAX, .. }]));
+    assert_matches!(sent[..], [Msg::Chunk { size: u64::MAX, .. }]);
     assert_eq!(chunk(&mut leader, snapshot(4), 0, 20), None);
     let msg = chunk(&mut leader, snapshot(6), 0, 20).unwrap();
     exchange(&mut leader, &mut blank(), vec![msg]);

@@ -7,6 +7,7 @@
 #[path = "../examples/event_loop/raft_tokio.rs"]
 mod program;
 
+use std::assert_matches;
 use std::net::{SocketAddr, UdpSocket};
 use std::process::{self, Command, ExitCode, Stdio};
 use std::time::Duration;
@@ -442,10 +443,10 @@ async fn a_write_that_finds_the_window_full_is_busy_and_a_long_one_is_refused() 
     let failures = Vec::from_iter(clients.join_all().await.into_iter().filter_map(Result::err));
     assert!(!failures.is_empty(), "the window was never full");
     for failure in failures {
-        assert!(matches!(failure, Failure::Busy), "{failure:?}");
+        assert_matches!(failure, Failure::Busy);
     }
     let long = member.write(vec![0; 1_001]).await;
-    assert!(matches!(long, Err(Failure::Refused(_))), "{long:?}");
+    assert_matches!(long, Err(Failure::Refused(_)));
 }
 
 /// A test cannot change a constant, so this one reads the source.

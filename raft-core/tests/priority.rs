@@ -1,5 +1,7 @@
 //! Election priorities decide which node campaigns first, and nothing else.
 
+use std::assert_matches;
+
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::ConfigError;
@@ -85,7 +87,7 @@ fn shorter_log_of_the_highest_priority_does_not_lead() {
     let ahead = |id| Past::new(id).log(&[1, 2]).priority(0);
     let mut world = World::of(&[behind, ahead(2), ahead(3)]);
     run(&mut world, 1500);
-    assert!(matches!(world.leader(), Some(2 | 3)));
+    assert_matches!(world.leader(), Some(2 | 3));
     assert_eq!(world.raft(1).last(), world.raft(2).last());
 }
 

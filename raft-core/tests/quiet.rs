@@ -1,5 +1,7 @@
 //! Quiescence in a whole group: entering it, waking up, and failures in between.
 
+use std::assert_matches;
+
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::{Change, Event, ReadOutcome};
@@ -137,10 +139,7 @@ fn reads_wake_wherever_they_are_asked() {
         let _ = world.raft(reader).read(now).expect("a leader is known");
         run(&mut world, 100);
         let ended = world.raft(reader).poll_read();
-        assert!(
-            matches!(ended, Some(ReadOutcome::Ready { .. })),
-            "{ended:?}"
-        );
+        assert_matches!(ended, Some(ReadOutcome::Ready { .. }));
         assert_eq!(quiet(&mut world), []);
     }
 }
@@ -169,7 +168,7 @@ fn leader_that_died_while_all_were_quiet_is_replaced_after_a_wake() {
     wake(&mut world, 3);
     assert_eq!(world.leader(), None);
     run(&mut world, 1_500);
-    assert!(matches!(world.leader(), Some(2 | 3)));
+    assert_matches!(world.leader(), Some(2 | 3));
 }
 
 /// The leader was partitioned while quiescent, and stayed quiescent.
@@ -189,10 +188,7 @@ fn leader_that_was_replaced_in_its_sleep_serves_no_read() {
     assert_eq!(world.raft(1).poll_read(), None);
     run(&mut world, 500);
     let ended = world.raft(1).poll_read();
-    assert!(
-        matches!(ended, Some(ReadOutcome::Failed { .. })),
-        "{ended:?}"
-    );
+    assert_matches!(ended, Some(ReadOutcome::Failed { .. }));
     assert!(!world.raft(1).is_leader(), "no quorum answers");
     world.heal();
     run(&mut world, 500);

@@ -1,5 +1,7 @@
 //! How reads share rounds with each other, with heartbeats, and with other members' requests.
 
+use std::assert_matches;
+
 use crate::support::past::{Past, commands};
 use crate::support::readers::{read, ready, replies, round};
 use crate::support::solo::{Msg, ack, append};
@@ -115,5 +117,5 @@ fn fetched_outcome_lets_a_follower_send_the_next_request() {
     }
     solo.say(1, 1, append((1, 1), 2, 1, &commands(2, &[1])));
     assert!(solo.raft.poll_read().is_some());
-    assert!(matches!(solo.drain().to(1)[..], [Msg::ReadRequest { .. }]));
+    assert_matches!(solo.drain().to(1)[..], [Msg::ReadRequest { .. }]);
 }

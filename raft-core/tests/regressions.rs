@@ -1,5 +1,7 @@
 //! Regression tests for bugs of this crate that were found and fixed.
 
+use std::assert_matches;
+
 use clocks::Instant;
 use quorum::NodeId;
 use raft_core::error::RestoreError;
@@ -262,10 +264,7 @@ fn rejection_of_acknowledged_entries_causes_no_resend_loop() {
     // Node 2 has neither the new entry nor the one before it, which it acknowledged.
     let refuse = |prev| reject(matched - 1, 2, prev, (matched - 1, term));
     let asked = solo.say(2, term, refuse(matched + 1)).to(2);
-    assert!(
-        matches!(asked[..], [Msg::Append { prev: (index, _), .. }] if index == matched),
-        "it goes back to what was acknowledged: {asked:?}"
-    );
+    assert_matches!(asked[..], [Msg::Append { prev: (index, _), .. }] if index == matched, "it goes back to what was acknowledged: {asked:?}");
     for _ in 0..3 {
         let again = solo.say(2, term, refuse(matched)).to(2);
         assert_eq!(again, [], "nothing else can be tried");

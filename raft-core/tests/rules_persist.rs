@@ -4,6 +4,8 @@
 //! write (C-45), the last entry's term (B-06), and a crash at every step (`laws`,
 //! `persist_before_promise`).
 
+use std::assert_matches;
+
 use raft_core::error::{HandleError, RestoreError};
 use raft_core::{Event, LogIndex, Recovered, Role};
 
@@ -26,7 +28,7 @@ fn pre_vote_may_precede_the_write() {
     solo.tick(0);
     let sent = solo.sends();
     assert_eq!(sent.len(), 2);
-    assert!(matches!(sent[0].2, Msg::PreVote { last: (5, 1), .. }));
+    assert_matches!(sent[0].2, Msg::PreVote { last: (5, 1), .. });
     assert_eq!(solo.durable(), 3);
 }
 

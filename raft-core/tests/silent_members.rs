@@ -1,6 +1,7 @@
 //! An unresponsive member gets only empty heartbeats, since it may be down or behind a slow link.
 //! Its missing data is sent when it responds.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 
 use clocks::{Duration, Instant};
@@ -106,10 +107,7 @@ fn sending() -> (Solo, Vec<Msg>) {
 #[test]
 fn chunk_is_not_repeated_to_a_silent_member() {
     let (mut solo, first) = sending();
-    assert!(
-        matches!(first[..], [Msg::Chunk { offset: 0, .. }]),
-        "{first:?}"
-    );
+    assert_matches!(first[..], [Msg::Chunk { offset: 0, .. }]);
     for _ in 0..50 {
         let sent = beat(&mut solo);
         assert!(!sent.is_empty() && !sent.iter().any(is_loaded), "{sent:?}");
@@ -117,10 +115,7 @@ fn chunk_is_not_repeated_to_a_silent_member() {
     // It is back, and its response shows that the chunk was lost.
     let term = solo.term();
     let sent = solo.say(3, term, reject(0, 51, 8, (0, 0))).to(3);
-    assert!(
-        matches!(sent[..], [Msg::Chunk { offset: 0, .. }]),
-        "{sent:?}"
-    );
+    assert_matches!(sent[..], [Msg::Chunk { offset: 0, .. }]);
 }
 
 /// Responses to heartbeats that were sent before a chunk say nothing about it.
@@ -135,7 +130,7 @@ fn answer_to_an_older_heartbeat_repeats_no_chunk() {
     }
     // The first chunk arrives after three heartbeats, followed by those heartbeats.
     let sent = solo.say(3, term, stored(4000, 1)).to(3);
-    assert!(matches!(sent[..], [Msg::Chunk { offset: 4000, .. }]));
+    assert_matches!(sent[..], [Msg::Chunk { offset: 4000, .. }]);
     for round in 2..=4 {
         assert_eq!(solo.say(3, term, reject(0, round, 8, (0, 0))).to(3), []);
     }
@@ -143,10 +138,7 @@ fn answer_to_an_older_heartbeat_repeats_no_chunk() {
     solo.drain();
     // This heartbeat was sent after the second chunk, which is lost.
     let sent = solo.say(3, term, reject(0, 5, 8, (0, 0))).to(3);
-    assert!(
-        matches!(sent[..], [Msg::Chunk { offset: 4000, .. }]),
-        "{sent:?}"
-    );
+    assert_matches!(sent[..], [Msg::Chunk { offset: 4000, .. }]);
 }
 
 #[test]

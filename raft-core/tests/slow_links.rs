@@ -1,5 +1,7 @@
 //! Heartbeats that overtake entries, and signs of life that the transport reports.
 
+use std::assert_matches;
+
 use quorum::NodeId;
 use raft_core::message::Body;
 use raft_core::{Role, wire};
@@ -34,7 +36,7 @@ fn a_heartbeat_that_overtakes_entries_is_not_refused_and_repeats_nothing() {
     for _ in 0..30 {
         let answer = overtake(&mut leader, &mut follower);
         let body = wire::decode(&answer).unwrap().body;
-        assert!(matches!(body, Body::Ack(ack) if ack.reject.is_none()));
+        assert_matches!(body, Body::Ack(ack) if ack.reject.is_none());
         assert!(wire::may_overtake(&answer));
         (leader.raft.handle_frame(leader.now, SECOND, &answer)).unwrap();
         assert_eq!(leader.drain().to(2), []);
@@ -102,7 +104,7 @@ fn answer_to_an_overtaking_heartbeat_repeats_no_snapshot_chunk() {
     let mut leader = Past::new(1).base(4, 1, b"state").lead();
     let mut follower = Past::new(2).term(2).start();
     let sent = leader.say(2, 2, reject(0, 1, 4, (0, 0))).to(2);
-    assert!(matches!(sent[..], [Msg::Chunk { .. }]), "{sent:?}");
+    assert_matches!(sent[..], [Msg::Chunk { .. }]);
     for _ in 0..3 {
         let answer = overtake(&mut leader, &mut follower);
         (leader.raft.handle_frame(leader.now, SECOND, &answer)).unwrap();

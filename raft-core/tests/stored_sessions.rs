@@ -3,6 +3,8 @@
 //!
 //! `tests/specimens/README.md` says how this fixture was made. It never changes.
 
+use std::assert_matches;
+
 use raft_core::LogIndex;
 use raft_core::session::{DecodeError, Outcome, Request, SessionId, Sessions};
 
@@ -73,15 +75,15 @@ fn what_was_executed_before_an_upgrade_is_not_executed_again() {
     let (client, now) = (0x0a0b_0c0d, LogIndex::new(70_004));
     let again = |number, first| request(0x0102, client, number, first);
     let outcome = restored.begin(now, again(1, 1));
-    assert!(matches!(outcome, Outcome::Forgotten));
+    assert_matches!(outcome, Outcome::Forgotten);
     let outcome = restored.begin(now, again(2, 2));
-    assert!(matches!(outcome, Outcome::Repeated(b"two")));
+    assert_matches!(outcome, Outcome::Repeated(b"two"));
     let outcome = restored.begin(now, again(3, 2));
-    assert!(matches!(outcome, Outcome::Repeated(b"")));
+    assert_matches!(outcome, Outcome::Repeated(b""));
     let outcome = restored.begin(now, again(4, 2));
-    assert!(matches!(outcome, Outcome::Fresh(_)));
+    assert_matches!(outcome, Outcome::Fresh(_));
     let other = restored.begin(now, request(70_000, 8, 1, 1));
-    assert!(matches!(other, Outcome::Expired), "another client");
+    assert_matches!(other, Outcome::Expired, "another client");
 }
 
 #[test]

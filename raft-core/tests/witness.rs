@@ -1,5 +1,7 @@
 //! Witnesses: voters that store only the index and term of each entry.
 
+use std::assert_matches;
+
 use clocks::Duration;
 use raft_core::error::{CampaignError, ReadError, ReconfigureError, TransferError};
 use raft_core::{
@@ -175,15 +177,12 @@ fn read_of_a_node_that_becomes_a_witness_fails() {
         solo.say(1, 1, hollow((0, 0), 3, 2, &[(1, Run::Entries(3))]));
         assert!(solo.raft.is_witness());
         let ended = solo.ended();
-        assert!(
-            matches!(
-                ended[..],
-                [ReadOutcome::Failed {
-                    reason: ReadFailure::Witness,
-                    ..
-                }]
-            ),
-            "{ended:?}"
+        assert_matches!(
+            ended[..],
+            [ReadOutcome::Failed {
+                reason: ReadFailure::Witness,
+                ..
+            }]
         );
     }
 }
@@ -318,7 +317,7 @@ fn run_of_a_quarter_of_a_billion_entries_costs_no_more_than_the_window() {
     let outcome = solo.say(1, 1, hollow((1, 1), u64::MAX, 1, &runs));
     assert!(solo.last().0 < 2048 / 8);
     assert_eq!(solo.commit(), solo.last().0);
-    assert!(matches!(outcome.to(1)[..], [Msg::Ack { verified, .. }] if verified == solo.last().0));
+    assert_matches!(outcome.to(1)[..], [Msg::Ack { verified, .. }] if verified == solo.last().0);
     // From far below what is compacted.
     let last = LogIndex::new(solo.last().0);
     solo.raft.compact(last, 0, 0).unwrap();

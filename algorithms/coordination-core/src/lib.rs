@@ -50,7 +50,7 @@
 //! let lease = Duration::from_secs(10);
 //! let first = table.acquire("file", Owner(1), Mode::Exclusive, lease)?;
 //! let second = table.acquire("file", Owner(2), Mode::Exclusive, lease)?;
-//! assert!(matches!(first, Standing::Granted(_)));
+//! core::assert_matches!(first, Standing::Granted(_));
 //! assert_eq!(second, Standing::Waits);
 //! # }
 //! # Ok::<(), Box<dyn std::error::Error>>(())

@@ -1,5 +1,7 @@
 //! Step-by-step tests of two-phase commit: its costs, and known pitfalls.
 
+use std::assert_matches;
+
 use coordination_core::commit::*;
 use coordination_core::{Instant, MemberSet};
 
@@ -225,10 +227,7 @@ fn a_participant_that_knows_the_outcome_tells_its_peers() {
         .handle_message(at(0), member(2), PAYMENT, vote.message);
     group.settle(at(0));
     group.gone = MemberSet::single(member(0));
-    assert!(matches!(
-        group.standings()[1],
-        Some(Standing::InDoubt { .. })
-    ));
+    assert_matches!(group.standings()[1], Some(Standing::InDoubt { .. }));
     // It asks the coordinator first.
     for now in [at(100), at(200)] {
         group.participants[1].handle_timeout(now);

@@ -1,5 +1,7 @@
 //! An operator lists, forces and forgets transactions.
 
+use std::assert_matches;
+
 use coordination_core::MemberSet;
 use coordination_core::commit::Decision::{Abort, Commit};
 use coordination_core::commit::*;
@@ -104,7 +106,7 @@ fn forced(decision: Decision) -> Cluster {
     // Its peer asks, and must not be told what was forced.
     cluster.wait(3, |it| it.0 == 0);
     assert_eq!(cluster.outcomes(), [None; 2]);
-    assert!(matches!(cluster.changes(1)[1..], [Change::Forced(PAYMENT, _, it)] if it == decision));
+    assert_matches!(cluster.changes(1)[1..], [Change::Forced(PAYMENT, _, it)] if it == decision);
     cluster.restart(1);
     let manager = manager(&mut cluster);
     assert_eq!(

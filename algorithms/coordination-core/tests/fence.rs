@@ -1,5 +1,7 @@
 //! Which tokens a fence admits.
 
+use std::assert_matches;
+
 use coordination_core::fence::{Fence, Mark, Refused, Token};
 use proptest::prelude::*;
 
@@ -47,11 +49,8 @@ fn the_latest_write_has_the_greatest_token() {
     }
     let mut fence = Fence::restore(storage);
     assert_eq!(fence.admit(shared(7)), Ok(()));
-    assert!(matches!(
-        fence.admit(exclusive(6)),
-        Err(Refused::Stale { .. })
-    ));
-    assert!(matches!(fence.admit(shared(5)), Err(Refused::Stale { .. })));
+    assert_matches!(fence.admit(exclusive(6)), Err(Refused::Stale { .. }));
+    assert_matches!(fence.admit(shared(5)), Err(Refused::Stale { .. }));
 }
 
 #[test]

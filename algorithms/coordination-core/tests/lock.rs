@@ -1,5 +1,7 @@
 //! Step-by-step tests of the lock table, and of known pitfalls.
 
+use std::assert_matches;
+
 use coordination_core::Instant;
 use coordination_core::fence::{Fence, Mark, Refused, Token};
 use coordination_core::lock::{
@@ -131,10 +133,10 @@ fn a_counted_lock_keeps_its_limit() {
     });
     assert_eq!(claims, [true, true, true, false]);
     // Other locks are independent.
-    assert!(matches!(
+    assert_matches!(
         table.acquire(1, ANNA, Mode::Counted(0), TIME),
         Ok(Standing::Granted(_))
-    ));
+    );
     assert_eq!(
         table.acquire(1, BEN, Mode::Counted(2), TIME),
         Ok(Standing::Waits)

@@ -1,5 +1,7 @@
 //! Locks under a wrong clock, after a restore, and as seen by a client that polls.
 
+use std::assert_matches;
+
 use coordination_core::fence::{Fence, Mark, Refused, Token};
 use coordination_core::lock::{Grant, Lease, Mode, Owner, Stamp, Stamper, Standing, Status, Table};
 use coordination_core::{Duration, Instant};
@@ -151,7 +153,7 @@ fn a_long_lease_ends_although_no_client_sends_anything() {
     let (mut table, mut stamper) = (Locks::new(), Stamper::new(at(0)));
     table.handle_time(stamper.stamp(&table, 1, at(0)));
     let claim = table.acquire(0, Owner(1), Mode::Exclusive, ms(33_000));
-    assert!(matches!(claim, Ok(Standing::Granted(_))));
+    assert_matches!(claim, Ok(Standing::Granted(_)));
     assert_eq!(time_of_expiry(&mut table, &mut stamper, at(0)), at(33_000));
 }
 

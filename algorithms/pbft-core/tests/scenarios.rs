@@ -1,5 +1,7 @@
 //! Costs, limits and errors that users see, and scenarios that random simulation rarely reaches.
 
+use std::assert_matches;
+
 use harness::pbft_keys::{CHECKED, Toy, digest};
 use pbft_core::*;
 use pbft_driver::Failure;
@@ -68,9 +70,7 @@ fn a_primary_with_two_proposals_is_exposed_to_all_and_never_leads_again() {
     stage.run(ALL);
     for me in 1..4 {
         let evidence: Vec<_> = stage.replica(me).evidence().collect();
-        assert!(
-            matches!(evidence[..], [it] if it.liar == 0 && it.is_proof(group(), &Toy::client(1)))
-        );
+        assert_matches!(evidence[..], [it] if it.liar == 0 && it.is_proof(group(), &Toy::client(1)));
     }
     for _ in 0..3 {
         stage.suspect(&[1, 2, 3]);

@@ -1,5 +1,7 @@
 //! State transfer under load and from slow sources, damaged snapshots, and states that differ.
 
+use std::assert_matches;
+
 use harness::pbft_keys::Toy;
 use pbft_core::*;
 use pbft_driver::Event;
@@ -36,10 +38,7 @@ fn a_restarted_member_catches_up_under_load() {
         );
         assert_eq!(net.views(), [0; 4]);
         let events = &net.events[3];
-        assert!(
-            matches!(events[..], [Event::Lagging(_), .., Event::CaughtUp(_)]),
-            "{events:?}"
-        );
+        assert_matches!(events[..], [Event::Lagging(_), .., Event::CaughtUp(_)]);
     }
 }
 

@@ -1,5 +1,7 @@
 //! The interaction of the patterns in a `Client`.
 
+use std::assert_matches;
+
 use resilience_core::breaker::Open;
 use resilience_core::client::{Attempt, Call, Client, NoAnswer, Rules};
 use resilience_core::{Deadline, Duration, Instant, Rate, breaker, retry};
@@ -137,7 +139,7 @@ fn no_wait_for_a_retry_that_the_breaker_would_reject() {
     fail(&mut client, at(0), &mut call);
     assert_eq!(call.poll_timeout(), None);
     let end = client.poll_attempt(at(0), &mut call);
-    assert!(matches!(end, Err(NoAnswer::Open(_))), "{end:?} {before:?}");
+    assert_matches!(end, Err(NoAnswer::Open(_)), "{end:?} {before:?}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! A client whose callers want too much, have too little time, or give up.
 
+use std::assert_matches;
+
 use resilience_core::client::{Call, Client, NoAnswer, Rules};
 use resilience_core::{Deadline, Duration, Rate};
 
@@ -135,7 +137,7 @@ fn dropped_call_without_a_deadline_loses_its_slot() {
     let _second = client.call(at(11_004), Deadline::NEVER).unwrap();
     // If it was only late, it does not get past the limit.
     let end = client.poll_attempt(at(11_004), &mut first);
-    assert!(matches!(end, Err(NoAnswer::Late)), "{end:?}");
+    assert_matches!(end, Err(NoAnswer::Late));
 }
 
 #[test]

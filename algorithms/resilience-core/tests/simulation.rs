@@ -2,6 +2,7 @@
 
 mod invariants;
 
+use std::assert_matches;
 use std::collections::VecDeque;
 
 use proof_kit::law::{ENDS, laws};
@@ -135,7 +136,7 @@ impl<const STRICT: bool> Peer<STRICT> {
                 out.tell(Fact::Began { now, deadline });
             }
             Err(_) if self.fault == "crowded" => out.tell(Fact::Began { now, deadline }),
-            Err(why) => assert!(matches!(why, NoAnswer::Full(_)), "{why}"),
+            Err(why) => assert_matches!(why, NoAnswer::Full(_), "{why}"),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Clusters of real nodes, with threads, files and TCP on loopback.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -67,7 +68,7 @@ fn a_new_node_replaces_a_member() {
     let new = new.with_timeout(CALL_TIMEOUT);
     nodes[0].add(id, &address.to_string()).wait().unwrap();
     nodes[0].remove(3).wait().unwrap();
-    assert!(matches!(nodes[2].stopped().wait(), Ok(Stop::Removed)));
+    assert_matches!(nodes[2].stopped().wait(), Ok(Stop::Removed));
 
     nodes[0].shutdown().wait().unwrap();
     assert_eq!(push(&new, 2), 2);

@@ -1,5 +1,6 @@
 //! A follower whose storage has lost entries that it had acknowledged.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use node_io::testing::SimulatedDirectory;
@@ -30,7 +31,7 @@ fn run_until_amnesia(cluster: &mut Cluster<Files<SimulatedDirectory>>) -> usize 
                 node.handle(cluster.now, *from, bytes, out).unwrap();
             }
             if let Err(failure) = node.serve(cluster.now, out) {
-                assert!(matches!(failure, Failure::Amnesia), "{failure}");
+                assert_matches!(failure, Failure::Amnesia, "{failure}");
                 assert_eq!(id.value(), 3);
                 return in_flight.len() - before;
             }
@@ -63,7 +64,7 @@ fn a_follower_on_an_older_image_stops_with_amnesia() {
         }
         assert_eq!(run_until_amnesia(&mut cluster), 0, "it sends nothing more");
         let again = cluster.nodes[2].1.serve(cluster.now, &mut |_| panic!());
-        assert!(matches!(again, Err(Failure::Amnesia)));
+        assert_matches!(again, Err(Failure::Amnesia));
 
         cluster.nodes[2].1 = start(
             3,

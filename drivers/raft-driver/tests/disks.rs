@@ -1,5 +1,6 @@
 //! The calls of `Disk`: its defaults, `Threaded` over `Files`, and `Flash`.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::sync::mpsc;
 
@@ -214,18 +215,18 @@ fn records(disk: &mut impl Disk<List>) -> Vec<Vec<u8>> {
 fn a_flash_writes_nothing_that_its_buffer_could_not_read_back() {
     let medium = Medium::new(2);
     let opened = flash(&medium, 16).open(&mut |_| {});
-    assert!(matches!(opened, Err(Error::BufferTooShort(17))));
+    assert_matches!(opened, Err(Error::BufferTooShort(17)));
 
     let mut disk = flash(&medium, 17);
-    assert!(matches!(disk.append(&[b"early"], None), Err(Error::Unfit)));
+    assert_matches!(disk.append(&[b"early"], None), Err(Error::Unfit));
     assert!(records(&mut disk).is_empty());
     assert!(disk.has_room(16) && !disk.has_room(17));
     assert_eq!(disk.append(&[&[1; 16]], None).unwrap(), DONE);
-    assert!(matches!(
+    assert_matches!(
         disk.append(&[&[2; 17]], None),
         Err(Error::BufferTooShort(18))
-    ));
-    assert!(matches!(disk.open(&mut |_| {}), Err(Error::Unfit)));
+    );
+    assert_matches!(disk.open(&mut |_| {}), Err(Error::Unfit));
     assert_eq!(records(&mut flash(&medium, 17)), [[1; 16]]);
 }
 

@@ -1,5 +1,6 @@
 //! What a write to a `Node` waits for: one sync, and after a lost frame a few round trips.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -24,7 +25,7 @@ fn syncs_in_a_row(world: &mut World, leader: usize) -> u32 {
                     inputs.push_back((to, APPENDS.get(), Some((place, bytes.to_vec()))));
                 }
                 Output::Answer { outcome, .. } => {
-                    assert!(matches!(outcome, Outcome::Done(_)));
+                    assert_matches!(outcome, Outcome::Done(_));
                     answered_after = Some(APPENDS.get());
                 }
                 _ => {}

@@ -8,6 +8,7 @@ mod client;
 mod cluster;
 mod node;
 
+use std::assert_matches;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 use std::{env, thread};
@@ -146,8 +147,5 @@ fn local_reads_are_caught() {
     let faults = [Fault::IsolateLeader; 2];
     let history = history("local_reads_are_caught", Reads::Local, &faults);
     let verdict = check(&history, STEPS_MAX);
-    assert!(
-        matches!(verdict, Verdict::Contradiction { .. }),
-        "{verdict:?}"
-    );
+    assert_matches!(verdict, Verdict::Contradiction { .. });
 }

@@ -1,5 +1,6 @@
 //! A node loads its own snapshot before it drops the log.
 
+use std::assert_matches;
 use std::sync::Mutex;
 use std::sync::mpsc::channel;
 use std::thread::{self, ThreadId};
@@ -104,7 +105,7 @@ fn threaded_disk_reads_back_on_its_own_thread() {
         assert!(!node.checkpoint().unwrap());
         serve_until(&mut node, &|it| it.raft().unwrap().base() != base)
     });
-    assert!(matches!(results, [Ok(()), Err(Failure::Snapshot)]));
+    assert_matches!(results, [Ok(()), Err(Failure::Snapshot)]);
     assert_eq!(loads(1).len(), 2);
     assert!(!loads(1).contains(&thread::current().id()));
     drop(node);

@@ -1,5 +1,7 @@
 //! Snapshots that are damaged, arrive too early, or have no room.
 
+use std::assert_matches;
+
 use raft_driver::{
     Config, Disk, Duration, Entry, EntryId, Failure, Flash, Instant, Node, Notice, Origin, Outcome,
     Output, Part, Place, Sink, Snapshot, Source, State, Stored, Why,
@@ -130,7 +132,7 @@ fn state_that_has_no_room_is_reported_once_and_the_log_fills_up() {
     let mut node = start(flash::<16>(&Medium::new(36))).expect("a good flash");
     assert_eq!(offer(&mut node, 600), (Outcome::Not(Why::Busy), 1));
     let mut node = start(flash::<4096>(&Medium::new(36))).expect("a good flash");
-    assert!(matches!(offer(&mut node, 600), (Outcome::Done(_), 0)));
+    assert_matches!(offer(&mut node, 600), (Outcome::Done(_), 0));
 }
 
 /// Reads snapshots with a flipped bit.
@@ -168,7 +170,7 @@ fn node_does_not_start_from_a_damaged_snapshot() {
     let mut node = start(flash::<4096>(&medium)).expect("a good flash");
     offer(&mut node, 400);
     let started = start(Damaged(flash::<4096>(&medium)));
-    assert!(matches!(started, Err(Failure::Snapshot)));
+    assert_matches!(started.err(), Some(Failure::Snapshot));
     let node: Single<_> = start(flash::<4096>(&medium)).expect("a good flash");
     assert!(!node.state().0.is_empty());
 }

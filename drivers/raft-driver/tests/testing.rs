@@ -15,6 +15,7 @@ mod recording;
 mod retries;
 mod versions;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -54,7 +55,7 @@ fn a_power_cut_of_all_nodes_loses_no_acknowledged_command() {
         assert_eq!(add(&mut cluster, nodes, 5), Ok(5));
         let old = cluster.handle(1);
         (1..=nodes).for_each(|id| cluster.kill(id));
-        assert!(matches!(old.execute(&1).wait(), Err(Error::Stopped(_))));
+        assert_matches!(old.execute(&1).wait(), Err(Error::Stopped(_)));
         (1..=nodes).for_each(|id| cluster.restart(id));
         assert_eq!(cluster.assert_converged_by(|sum| sum.0), 5);
     }
@@ -121,7 +122,7 @@ fn calls_end_when_the_cluster_is_dropped() {
     let cluster = trio();
     let call = cluster.handle(1).execute(&1);
     drop(cluster);
-    assert!(matches!(call.wait(), Err(Error::Stopped(_))));
+    assert_matches!(call.wait(), Err(Error::Stopped(_)));
 }
 
 #[test]

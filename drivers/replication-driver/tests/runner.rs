@@ -1,5 +1,6 @@
 //! The runner and its handle, on flashlog and modelled flash chips.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -112,7 +113,7 @@ fn a_power_cut_at_any_flash_operation_loses_no_acknowledged_write() {
             let is_compacted = chip.cells().erases.iter().sum::<u32>() > erases;
             return assert!(is_compacted && steps > 250, "{steps}");
         };
-        assert!(matches!(error, Error::Flash(_)), "{error}");
+        assert_matches!(error, Error::Flash(_), "{error}");
         assert_eq!(first_bytes(settings), acknowledged);
         chip.cells().drift();
         let found = first_bytes(open(board(&world, 1), &chip).handle());
@@ -197,7 +198,7 @@ fn a_failed_flash_stops_the_runner_and_the_next_run_repeats_the_write() {
     let mut write = pin!(settings.set(0, b"a"));
     chip.cells().fault = Some((1, Tear::Partial));
     let stop = world.finish(beside(runner.run_insecure(), write.as_mut()));
-    assert!(matches!(stop, Err(Error::Flash(_))));
+    assert_matches!(stop, Err(Error::Flash(_)));
     assert_eq!(world.finish(write), Err(WriteError::Stopped));
     assert!(settings.get(0).is_none());
 

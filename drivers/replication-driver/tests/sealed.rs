@@ -1,5 +1,6 @@
 //! The runner over a sealed link, whose start number it keeps itself.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
@@ -273,10 +274,7 @@ fn two_devices_with_one_id_do_not_raise_their_start_numbers_for_ever() {
         beside(other.run_sealed(KEY, 2), writes),
     );
     let error = world.finish(both).and_then(|it| it).unwrap_err();
-    assert!(matches!(
-        error,
-        Error::Link(links::Error::StartReused { .. })
-    ));
+    assert_matches!(error, Error::Link(links::Error::StartReused { .. }));
     assert!(error.to_string().ends_with("give each device its own id"));
     // With four peers, each has its first start, one after a harmless objection, and five more.
     let count = starts(&world, 2, 0).len();
@@ -294,10 +292,7 @@ fn an_old_device_that_is_switched_on_again_does_not_stop_its_replacement() {
         *old.link() = board(&world, 2 + TWIN);
         world.clear_inbox(old.link().1);
         let error = world.finish(old.run_sealed(KEY, 10 + round));
-        assert!(matches!(
-            error,
-            Error::Link(links::Error::StartReused { .. })
-        ));
+        assert_matches!(error, Error::Link(links::Error::StartReused { .. }));
         world.finish(replacement.set(0, b"a")).unwrap();
     }
 }

@@ -1,6 +1,7 @@
 //! Simulates the coordinator and both banks in one thread, with crashes and with lost, duplicated
 //! and delayed messages.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use bank::audit;
@@ -197,10 +198,7 @@ fn refused_transaction_stays_refused_after_a_restart() {
         let prepare = Packet::Commit(transaction, Message::Prepare, Some(work));
         bank.handle_packet(now, Peer::Member(member(0)), prepare);
         let answer = bank.poll_send().map(|(_, packet)| packet);
-        assert!(
-            matches!(answer, Some(Packet::Commit(_, Message::Voted(Vote::No), _))),
-            "{answer:?}"
-        );
+        assert_matches!(answer, Some(Packet::Commit(_, Message::Voted(Vote::No), _)));
         stored = bank.state();
     }
 }

@@ -1,6 +1,8 @@
 //! `Handoff` under proof-kit. A node stands for a whole shard, its disk for the replicated log, and
 //! a restart for a change of leader. The data of a slot is the count of its writes.
 
+use std::assert_matches;
+
 use hashring::handoff::{Access, Applied, Handoff, Inbound, Move, Phase, Route, Run, Slots};
 use proof_kit::search::explore::{End, Limits, explore};
 use proof_kit::search::small::{Bounds, Small};
@@ -443,10 +445,7 @@ fn the_invariants_hold_in_every_state_of_a_small_cluster() {
 fn the_model_checker_finds_each_planted_bug() {
     for (bug, invariant) in BUGS {
         let end = search(Fault::Own(bug), Some(invariant));
-        assert!(
-            matches!(&end, End::Caught(caught) if caught.invariant == invariant),
-            "{bug}: {end:?}"
-        );
+        assert_matches!(&end, End::Caught(caught) if caught.invariant == invariant, "{bug}: {end:?}");
     }
 }
 

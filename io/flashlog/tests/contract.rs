@@ -1,5 +1,7 @@
 //! The journal under a Raft node, with a power cut in every operation and every way of tearing it.
 
+use std::assert_matches;
+
 use embedded_storage::nor_flash::NorFlash;
 use flashlog::{Error, Journal, Misfit, whole_flash};
 use simulator::contract::{Breach, Driver, Duty, Flash, Medium, Options, Report, examine};
@@ -139,7 +141,7 @@ fn a_write_that_does_not_fit_changes_nothing() {
 /// Why this flash is refused, at its first start.
 fn misfit(mut flash: impl NorFlash) -> Misfit {
     let opened = open(&mut flash, &mut [], |_| {});
-    assert!(matches!(opened, Err(Error::Unfit)));
+    assert_matches!(opened.err(), Some(Error::Unfit));
     Misfit::of(&flash)
 }
 
@@ -184,7 +186,7 @@ fn a_short_buffer_says_how_long_it_must_be() {
     let mut journal = opened.expect("nothing to read");
     journal.append(&[&[7; 90]], &mut []).expect("room");
     let opened = open(flash.clone(), &mut [0; 89], |_| {});
-    assert!(matches!(opened, Err(Error::BufferTooShort(90))));
+    assert_matches!(opened, Err(Error::BufferTooShort(90)));
     let mut found = 0;
     open(flash, &mut [0; 90], |_| found += 1).expect("long enough");
     assert_eq!(found, 1);

@@ -1,5 +1,7 @@
 //! The journal in the small build, which has no migration. `cargo xtask features` runs these tests.
 
+use std::assert_matches;
+
 use flashlog::{Journal, OpenError};
 use harness::flash_chips::{Chip, Kind};
 
@@ -22,7 +24,7 @@ fn journal_of_version_1_is_refused_and_left_as_it_is() {
     ];
     for image in images {
         let chip = Memory::with_image(Kind::Plain, image);
-        assert!(matches!(open(&chip), Err(OpenError::NeedsMigration)));
+        assert_matches!(open(&chip), Err(OpenError::NeedsMigration));
         assert!(chip.cells().bytes == image);
     }
 }

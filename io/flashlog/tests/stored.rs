@@ -2,6 +2,7 @@
 //!
 //! `tests/specimens/README.md` says how they were made. They never change.
 
+use std::assert_matches;
 use std::path::Path;
 
 use embedded_storage::nor_flash::{NorFlash, NorFlashErrorKind, ReadNorFlash};
@@ -244,5 +245,5 @@ fn a_damaged_fixture_is_refused_as_damaged() {
     let place = IMAGE.windows(last.len()).position(is_there);
     let mut image = IMAGE.to_vec();
     image[place.expect("the last record")] ^= 1;
-    assert!(matches!(open(&mut chip(&image)), Err(Error::Damaged)));
+    assert_matches!(open(&mut chip(&image)), Err(Error::Damaged));
 }

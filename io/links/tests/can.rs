@@ -1,5 +1,7 @@
 //! The CAN link, on a model of the bus.
 
+use std::assert_matches;
+
 use harness::link_devices::can_bus::{Bus, Frame};
 use harness::link_histories::noise;
 use links::can::{Can, Settings};
@@ -125,23 +127,23 @@ fn other_traffic_on_the_bus_is_ignored() {
 fn a_node_that_is_alone_or_off_the_bus_gets_errors_and_does_not_hang() {
     let (mut executor, mut bus) = (Executor::new(), Bus::<8>::default());
     let mut link = link(&mut bus, 1);
-    assert!(matches!(
+    assert_matches!(
         executor.finish(link.send(id(2), &[0; 100])),
         Err(Error::Busy)
-    ));
+    );
     bus.chips[0].borrow_mut().is_off = true;
-    assert!(matches!(
+    assert_matches!(
         executor.finish(link.send(id(2), &[0; 100])),
         Err(Error::Busy)
-    ));
+    );
     assert!(
         poll_once(link.receive(&mut [])).is_pending(),
         "other tasks run"
     );
-    assert!(matches!(
+    assert_matches!(
         executor.finish(link.receive(&mut [])),
         Err(Error::Driver(_))
-    ));
+    );
 }
 
 #[test]

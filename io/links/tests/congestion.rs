@@ -1,5 +1,6 @@
 //! Links that have more to send than their bus or channel can carry.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -89,7 +90,7 @@ fn first_fragments_do_not_use_up_the_duty_cycle_as_it_comes_back() {
         match executor.finish(link.send(id(2), &[1; 497])) {
             Ok(()) => whole += 1,
             Err(error) => {
-                assert!(matches!(error, Error::DutyCycle { until } if until > Time.now()))
+                assert_matches!(error, Error::DutyCycle { until } if until > Time.now())
             }
         }
         executor.step(10_000_000);

@@ -1,5 +1,6 @@
 //! Helpers that the tests of the links share.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::task::Poll;
@@ -32,7 +33,7 @@ pub(crate) async fn listen(link: &mut impl Link, inbox: &Inbox, micros: u64) {
                 Ok((from, len)) => inbox
                     .borrow_mut()
                     .push((from.value(), buffer[..len].to_vec())),
-                Err(error) => assert!(matches!(error, Error::Driver(_)), "{error}"),
+                Err(error) => assert_matches!(error, Error::Driver(_), "{error}"),
             }
         }
     };

@@ -1,5 +1,6 @@
 //! The LoRa transceiver, over the real radio driver and a chip whose events the test scripts.
 
+use std::assert_matches;
 use std::pin::pin;
 
 use harness::link_devices::lora_chip::{self, Chip, Time};
@@ -24,7 +25,7 @@ fn a_board_that_never_stops_sending_keeps_to_one_percent_of_every_hour() {
     let mut refused = 0;
     while Time.now().as_micros() < 2 * 3_600_000_000 {
         if let Err(error) = executor.finish(lora.transmit(&[1; 255])) {
-            assert!(matches!(error, Error::DutyCycle { until } if until > Time.now()));
+            assert_matches!(error, Error::DutyCycle { until } if until > Time.now());
             refused += 1;
         }
         executor.step(10_000_000);

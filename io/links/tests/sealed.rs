@@ -1,5 +1,6 @@
 //! The sessions of a sealed link, and the start counter.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
@@ -258,5 +259,5 @@ fn a_damaged_or_used_up_start_counter_is_an_error() {
     assert!(error.to_string().contains("used up"), "{error}");
     directory.put("link-start", b"node-io link-start 1\n3\n");
     let damaged = start::next(&mut directory, number(1));
-    assert!(matches!(damaged, Err(node_io::Error::Damaged { .. })));
+    assert_matches!(damaged, Err(node_io::Error::Damaged { .. }));
 }

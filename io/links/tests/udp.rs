@@ -1,5 +1,6 @@
 //! The UDP links: embassy-net's own stack on a simulated Ethernet, and a host on a loopback socket.
 
+use std::assert_matches;
 use std::net::SocketAddrV4;
 use std::task::Poll;
 
@@ -45,7 +46,7 @@ fn spawn_sender(executor: &mut Executor, mut link: impl Link + 'static, periods:
                 .await;
             for (to, _) in (2..).zip(periods).filter(|(_, period)| tick % period == 0) {
                 let sent = link.send(id(to), &tick.to_le_bytes()).await;
-                assert!(matches!(sent, Ok(()) | Err(Error::Busy)));
+                assert_matches!(sent, Ok(()) | Err(Error::Busy));
             }
         }
     });
@@ -153,7 +154,7 @@ fn a_host_and_a_board_talk_over_a_sealed_link() {
             let asking = async {
                 let mut buffer = [0; 224];
                 while let Err(error) = link.send(id(1), b"stressed").await {
-                    assert!(matches!(error, Error::NotConnected));
+                    assert_matches!(error, Error::NotConnected);
                     let pause = std::time::Duration::from_millis(5);
                     let _ = tokio::time::timeout(pause, link.receive(&mut buffer)).await;
                 }

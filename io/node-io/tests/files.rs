@@ -1,5 +1,7 @@
 //! Checksummed files and the node's identity.
 
+use std::assert_matches;
+
 use harness::journal_histories::Damage;
 use node_io::testing::SimulatedDirectory;
 use node_io::{ClusterId, Error, Identity, NodeId, file};
@@ -72,7 +74,7 @@ fn a_checked_file_under_another_name_is_refused() {
     assert_eq!(file::load(&mut directory, "vote").unwrap().unwrap(), b"");
     directory.put("term", &directory.files()["vote"]);
     let loaded = file::load(&mut directory, "term");
-    assert!(matches!(loaded, Err(Error::Damaged { .. })));
+    assert_matches!(loaded, Err(Error::Damaged { .. }));
 }
 
 #[test]
@@ -117,10 +119,10 @@ fn a_newer_or_incomplete_identity_is_refused() {
     let mut directory = SimulatedDirectory::new();
     directory.put("identity", b"node-io identity 2\nanything");
     let opened = identity("kv", None, 1).open(&mut directory);
-    assert!(matches!(opened, Err(Error::NewerFormat { version: 2, .. })));
+    assert_matches!(opened, Err(Error::NewerFormat { version: 2, .. }));
     file::store(&mut directory, "identity", b"program kv\ncluster none\n").unwrap();
     let opened = identity("kv", None, 1).open(&mut directory);
-    assert!(matches!(opened, Err(Error::Damaged { .. })));
+    assert_matches!(opened, Err(Error::Damaged { .. }));
 }
 
 #[test]
@@ -128,7 +130,7 @@ fn a_program_name_that_could_not_be_read_back_is_not_stored() {
     for name in ["", "kv\nnode 2", &"a".repeat(33)] {
         let mut directory = SimulatedDirectory::new();
         let stored = identity(name, None, 1).store(&mut directory);
-        assert!(matches!(stored, Err(Error::Misuse(_))));
+        assert_matches!(stored, Err(Error::Misuse(_)));
         assert!(directory.files().is_empty());
     }
 }

@@ -1,5 +1,7 @@
 //! Tests of the journal's rules, one at a time.
 
+use std::assert_matches;
+
 use harness::journal_histories::{Damage, small_options, warnings};
 use node_io::journal::{BLOCK_BYTES, Batch, Options, Position, Recovery};
 use node_io::testing::{Fault, SimulatedDirectory};
@@ -119,7 +121,7 @@ fn a_batch_without_a_header_is_reported_in_each_segment_that_may_have_held_it() 
         let directory = directory.fork();
         Damage::Zero(block).inflict(&directory, damaged);
         let error = open(&directory).unwrap_err();
-        assert!(matches!(&error, Error::Damaged { file, .. } if file == FIRST));
+        assert_matches!(&error, Error::Damaged { file, .. } if file == FIRST);
         let text = error.to_string();
         let expected = format!("{FIRST} is damaged at byte {}:", end * BLOCK);
         assert!(text.starts_with(&expected), "{text}");
@@ -214,9 +216,9 @@ fn a_damaged_batch_cannot_be_read_or_become_the_first() {
     let (directory, mut journal) = with(&[b"a"]);
     let position = append(&mut journal, b"b");
     Damage::Flip((2 * BLOCK + OVERHEAD) * 8).inflict(&directory, FIRST);
-    assert!(matches!(journal.read(position), Err(Error::Damaged { .. })));
+    assert_matches!(journal.read(position), Err(Error::Damaged { .. }));
     let dropped = journal.drop_before(position);
-    assert!(matches!(dropped, Err(Error::Damaged { .. })));
+    assert_matches!(dropped, Err(Error::Damaged { .. }));
     assert_eq!(open(&directory).unwrap().2, [b"a"]);
 }
 
@@ -227,7 +229,7 @@ fn a_clone_reports_a_dropped_batch_as_misuse() {
     let positions: Vec<_> = (0..8).map(|it| append(&mut journal, &[it])).collect();
     journal.drop_before(positions[7]).unwrap();
     journal.release_space();
-    assert!(matches!(clone.read(positions[0]), Err(Error::Misuse(_))));
+    assert_matches!(clone.read(positions[0]), Err(Error::Misuse(_)));
     let read = clone.read(positions[7]).unwrap();
     assert_eq!(read.records().next().unwrap().bytes, [7]);
 }
@@ -271,7 +273,7 @@ fn misuse_changes_nothing() {
         closed.append(&mut batch(b"b")).map(drop),
         closed.close(),
     ] {
-        assert!(matches!(result, Err(Error::Misuse(_))), "{result:?}");
+        assert_matches!(result, Err(Error::Misuse(_)));
     }
     assert!(directory.files() == files);
 }
@@ -280,20 +282,20 @@ fn misuse_changes_nothing() {
 fn a_failed_migration_leaves_the_old_journal() {
     let directory = SimulatedDirectory::new();
     directory.put("journal", b"old");
-    assert!(matches!(open(&directory), Err(Error::Damaged { .. })));
+    assert_matches!(open(&directory), Err(Error::Damaged { .. }));
     let mut journal = Journal::new(directory.clone(), small_options());
     let gives_up = journal.create(|journal| {
         append(journal, b"half");
         journal.close()
     });
-    assert!(matches!(gives_up, Err(Error::Misuse(_))));
+    assert_matches!(gives_up, Err(Error::Misuse(_)));
     // Creation also fails if the callback ignores a failed write.
     let ignores = journal.create(|journal| {
         directory.inject(1, Fault::Error);
         journal.append(&mut batch(b"half")).unwrap_err();
         Ok(())
     });
-    assert!(matches!(ignores, Err(Error::Failed(_))));
+    assert_matches!(ignores, Err(Error::Failed(_)));
     assert!(!journal.exists().unwrap());
     assert_eq!(directory.files()["journal"], b"old");
 }
@@ -304,7 +306,7 @@ fn a_newer_format_is_refused_and_left_as_it_is() {
     directory.put("journal", b"node-io journal 2\nof another layout");
     let files = directory.files();
     let error = open(&directory).unwrap_err();
-    assert!(matches!(error, Error::NewerFormat { version: 2, .. }));
+    assert_matches!(error, Error::NewerFormat { version: 2, .. });
     assert!(directory.files() == files);
 }
 

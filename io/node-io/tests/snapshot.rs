@@ -1,5 +1,6 @@
 //! Snapshot files.
 
+use std::assert_matches;
 use std::io::{Read as _, Write as _};
 
 use harness::journal_histories::Damage;
@@ -67,7 +68,7 @@ fn snapshots_of_any_size_come_back_as_streams_and_at_any_offset() {
         });
         for offset in [size as u64, u64::MAX] {
             let beyond = reader.read_at(&mut directory, offset, &mut [0]);
-            assert!(matches!(beyond, Err(Error::Misuse(_))));
+            assert_matches!(beyond, Err(Error::Misuse(_)));
         }
     }
 }
@@ -131,7 +132,7 @@ fn a_block_from_another_place_or_another_snapshot_is_refused() {
         mixed[block(1)].copy_from_slice(misplaced);
         directory.put(NAME, &mixed);
         let error = load(&mut directory).map(drop).unwrap_err();
-        assert!(matches!(error, Error::Damaged { offset, .. } if offset == block(1).start as u64));
+        assert_matches!(error, Error::Damaged { offset, .. } if offset == block(1).start as u64);
     }
 }
 
@@ -143,7 +144,7 @@ fn a_reader_fails_once_its_snapshot_is_replaced() {
         reader.read_at(&mut directory, 0, &mut [0; 9]).unwrap();
         store(&mut directory, &noise(2, size)).unwrap();
         let read = reader.read_at(&mut directory, 5 * BLOCK as u64, &mut [0; 9]);
-        assert!(matches!(read, Err(Error::Misuse(_))), "{read:?}");
+        assert_matches!(read, Err(Error::Misuse(_)));
     }
 }
 

@@ -120,7 +120,7 @@ pub(super) struct OwnWrite {
 ///         }
 ///     }
 ///     if let Some(outcome) = node.poll_outcome() {
-///         assert!(matches!(outcome, Outcome::Applied(state) if *state.value() == "mine"));
+///         core::assert_matches!(outcome, Outcome::Applied(state) if *state.value() == "mine");
 ///         break;
 ///     }
 ///     if let Some(write) = node.poll_persist() {

@@ -41,7 +41,7 @@ macro_rules! promises_after_an_abandoned_write {
         $node.handle_persisted($($now,)? &ticket).expect("its own");
         $node.handle_persist_abandoned();
         assert!($node.poll_persist().is_none(), "no write was outstanding");
-        assert!(matches!($poll.expect("an answer").message, Message::Promise { .. }));
+        std::assert_matches!($poll.expect("an answer").message, Message::Promise { .. });
     };
 }
 

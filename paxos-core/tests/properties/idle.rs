@@ -1,5 +1,7 @@
 //! An idle register can be dropped, and restored from its stored state.
 
+use std::assert_matches;
+
 use clocks::Instant;
 use paxos_core::register::{Outcome, Register, State};
 use paxos_core::synod::{Memory, Message};
@@ -57,7 +59,7 @@ fn a_register_with_pending_work_is_not_idle() {
     node.handle_message(NOW, member(1), accepted)
         .expect("it was asked");
     assert!(node.resting().is_none(), "an outcome");
-    assert!(matches!(node.poll_outcome(), Some(Outcome::Applied(_))));
+    assert_matches!(node.poll_outcome(), Some(Outcome::Applied(_)));
 
     // After a restore it runs phase 1 with a new ballot, although the next one was promised to it.
     let memory = *node.resting().expect("nothing is left to do");

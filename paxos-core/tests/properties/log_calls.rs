@@ -1,5 +1,7 @@
 //! Single calls of Multi-Paxos: their limits, their errors, and the frames that they cause.
 
+use std::assert_matches;
+
 use clocks::{BufferTooSmall, DecodeError, Duration, Instant};
 use paxos_core::multi::{
     Entry, FrameError, Recovered, Refused, RestoreError, Role, Slot, SlotVote,
@@ -50,11 +52,8 @@ fn buffers_must_hold_a_promise_with_one_vote() {
         node.poll_short_frame_to(all, &mut [0; 41]),
         Err(BufferTooSmall)
     );
-    assert!(matches!(node.poll_frame(&mut [0; 46]), Ok(Some(_))));
-    assert!(matches!(
-        node.poll_short_frame_to(all, &mut [0; 42]),
-        Ok(Some(_))
-    ));
+    assert_matches!(node.poll_frame(&mut [0; 46]), Ok(Some(_)));
+    assert_matches!(node.poll_short_frame_to(all, &mut [0; 42]), Ok(Some(_)));
 }
 
 #[test]

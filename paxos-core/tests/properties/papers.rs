@@ -1,5 +1,7 @@
 //! The papers' examples, with the exact messages that each step must produce.
 
+use std::assert_matches;
+
 use clocks::Instant;
 use paxos_core::register::{Outcome, Register, State};
 use paxos_core::synod::{Memory, Message, Synod, Transmit, Vote};
@@ -122,7 +124,7 @@ fn the_second_change_in_a_row_needs_one_round_trip() {
                 turn.write(value);
             }
             if let Some(outcome) = nodes[0].poll_outcome() {
-                assert!(matches!(outcome, Outcome::Applied(state) if *state.value() == value));
+                assert_matches!(outcome, Outcome::Applied(state) if *state.value() == value);
             }
             let mut envelopes: Vec<(Member, Transmit<State<u8>>)> = Vec::new();
             for (index, node) in nodes.iter_mut().enumerate() {

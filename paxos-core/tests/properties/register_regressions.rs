@@ -1,5 +1,7 @@
 //! Regression tests for registers, with scripted message delivery.
 
+use std::assert_matches;
+
 use clocks::{Duration, Instant};
 use paxos_core::register::{Outcome, Register, State};
 use paxos_core::synod::{Memory, Message, Preparation, Proposer, Transmit, Vote};
@@ -156,7 +158,7 @@ fn a_proposer_does_not_wait_forever_for_its_own_replaced_vote() {
         sim.pass(1, 0);
     }
     let outcome = sim.nodes[0].poll_outcome();
-    assert!(matches!(outcome, Some(Outcome::Unknown(Some(_)))));
+    assert_matches!(outcome, Some(Outcome::Unknown(Some(_))));
 }
 
 /// Another member completed the deletion, and all but its initiator forgot the register.
@@ -201,5 +203,5 @@ fn a_deletion_that_others_completed_and_forgot_is_not_repeated() {
     }
     assert!(sim.nodes[0].poll_turn(NOW).is_none(), "it has happened");
     let outcome = sim.nodes[0].poll_outcome();
-    assert!(matches!(outcome, Some(Outcome::Unknown(Some(_)))));
+    assert_matches!(outcome, Some(Outcome::Unknown(Some(_))));
 }

@@ -1,5 +1,7 @@
 //! Regression tests for synods, registers and elections.
 
+use std::assert_matches;
+
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::elect::{self, Election};
 use paxos_core::register::{Outcome, Register, State};
@@ -194,7 +196,7 @@ fn a_change_is_not_repeated_after_versions_saturate() {
     let handled = node.handle_message(now, member(1), Message::Accepted { ballot });
     handled.expect("its own ballot");
     let outcome = node.poll_outcome();
-    assert!(matches!(outcome, Some(Outcome::Unknown(Some(_)))));
+    assert_matches!(outcome, Some(Outcome::Unknown(Some(_))));
 }
 
 /// If phase 2 needs all members, a proposer must notice that its own vote was replaced.

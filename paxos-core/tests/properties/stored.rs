@@ -2,6 +2,7 @@
 //!
 //! `tests/specimens/README.md` says how the fixture was made. It never changes.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use clocks::{Canonical, DecodeError, Instant};
@@ -69,7 +70,7 @@ fn change(memory: Memory<State<u32>>, before: Option<u32>, next: u32) -> Memory<
             done.expect("its own ticket");
         }
         if let Some(outcome) = node.poll_outcome() {
-            assert!(matches!(outcome, Outcome::Applied(state) if *state.value() == next));
+            assert_matches!(outcome, Outcome::Applied(state) if *state.value() == next);
             return stored;
         }
     }

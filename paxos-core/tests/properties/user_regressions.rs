@@ -1,5 +1,7 @@
 //! Regression tests for bugs that users of registers, synods and elections found.
 
+use std::assert_matches;
+
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::elect::{self, Election};
 use paxos_core::register::{Floor, Outcome, Register, State};
@@ -121,10 +123,8 @@ fn a_learner_unknown_to_the_deleting_member_does_not_resurrect_the_value() {
     let turn = shared.nodes[1].poll_turn(shared.now);
     turn.expect("a quorum has promised").delete();
     shared.settle(&ALL_MEMBERS);
-    assert!(matches!(
-        shared.nodes[1].poll_outcome(),
-        Some(Outcome::Applied(state)) if state.is_deleted()
-    ));
+    assert_matches!(shared.nodes[1].poll_outcome(),
+        Some(Outcome::Applied(state)) if state.is_deleted());
     for (me, node) in shared.nodes.iter_mut().enumerate().take(3) {
         let floor = node.resting().and_then(Memory::forget);
         let floor = floor.expect("all members known to member 1 have accepted the deletion");

@@ -1,5 +1,7 @@
 //! Witnesses: their safety rules, and their effect on availability.
 
+use std::assert_matches;
+
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::register::{Outcome, Register, State};
 use paxos_core::synod::{
@@ -429,5 +431,5 @@ fn a_witness_keeps_its_state_in_the_next_epoch() {
         }
     }
     let outcome = node.poll_outcome();
-    assert!(matches!(outcome, Some(Outcome::Applied(state)) if *state.value() == 8));
+    assert_matches!(outcome, Some(Outcome::Applied(state)) if *state.value() == 8);
 }

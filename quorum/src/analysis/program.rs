@@ -32,7 +32,7 @@ const PIVOTS_MAX: u32 = 1000;
 const SCALE: i64 = 1 << 16;
 
 /// A variable of the program.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum Variable {
     /// The load of the busiest member in the mix with this index.
     Load(usize),

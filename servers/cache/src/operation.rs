@@ -274,6 +274,8 @@ pub fn number(text: &[u8]) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn held(value: &str, at: Option<Millis>) -> (Bytes, Option<Millis>) {
@@ -323,10 +325,7 @@ mod tests {
         assert_eq!(change, Some(ten));
         for text in ["", "+1", " 1", "01", "x", "9223372036854775807"] {
             let (outcome, change) = Operation::Add(1).apply(Some((&held(text, None).0, None)), 0);
-            assert!(
-                matches!(outcome, Outcome::Error(_)),
-                "{text:?}: {outcome:?}"
-            );
+            assert_matches!(outcome, Outcome::Error(_), "{text:?}: {outcome:?}");
             assert_eq!(change, None);
         }
     }

@@ -1,5 +1,6 @@
 //! The rules for recovered metadata, without processes.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -73,7 +74,7 @@ impl Host for Survivor {
     }
 
     fn call(&self, _: u64, request: Request, data: Bytes) -> BoxFuture<'_, Result<(Reply, Bytes)>> {
-        assert!(matches!(request, Request::Read(..)), "{request:?}");
+        assert_matches!(request, Request::Read(..));
         Box::pin(ready(self.1.clone().map(|()| (Reply::Done, data))))
     }
 
@@ -102,7 +103,7 @@ fn no_copy_is_made_or_unlisted_on_the_word_of_a_server_that_has_not_swept() {
     start(&mut metadata, &[4]);
     assert_eq!(plan(&metadata).0, []);
     send(&mut metadata, 4, Change::Swept).unwrap();
-    assert!(matches!(plan(&metadata).0[..], [Step::Copy { to: 4, .. }]));
+    assert_matches!(plan(&metadata).0[..], [Step::Copy { to: 4, .. }]);
 
     send(&mut metadata, 4, Change::Adopt(vec![MOVED])).unwrap();
     start(&mut metadata, &[2, 3]);
@@ -110,7 +111,7 @@ fn no_copy_is_made_or_unlisted_on_the_word_of_a_server_that_has_not_swept() {
         assert_eq!(plan(&metadata).0, []);
         send(&mut metadata, server, Change::Swept).unwrap();
     }
-    assert!(matches!(plan(&metadata).0[..], [Step::Unlist(..)]));
+    assert_matches!(plan(&metadata).0[..], [Step::Unlist(..)]);
 }
 
 #[test]

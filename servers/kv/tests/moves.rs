@@ -6,6 +6,7 @@ mod recovery;
 mod relays;
 mod staging;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -339,7 +340,7 @@ fn stored_logs_lead_to_the_stored_maps_and_their_move_goes_on() {
     for id in maps::IDS {
         load(&mut maps, id, &id.to_string());
     }
-    assert!(matches!(maps.next_step(1), Step::Tell { .. }));
+    assert_matches!(maps.next_step(1), Step::Tell { .. });
     maps.finish(1);
     assert_eq!(maps.say(2, "PTTL {a}string"), ":5000");
     assert_eq!(maps.say(2, "HGET {a}hash g"), "$1 2");

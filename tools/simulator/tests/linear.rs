@@ -1,6 +1,8 @@
 //! Tests the linearizability checker with hand-written bad histories, with tricky good ones, and
 //! against a brute-force checker.
 
+use std::assert_matches;
+
 use simulator::linear::{Verdict, brute, random, search, text};
 use simulator::world::random::{Random, Stream};
 
@@ -10,11 +12,7 @@ fn bad_histories_are_refused() {
     assert!(all.len() >= 30);
     for named in all {
         let verdict = search::check(&named.history, search::STEPS_MAX);
-        assert!(
-            matches!(verdict, Verdict::Contradiction { .. }),
-            "{}",
-            named.name
-        );
+        assert_matches!(verdict, Verdict::Contradiction { .. }, "{}", named.name);
         assert!(!brute::is_linearizable(&named.history), "{}", named.name);
     }
 }

@@ -1,6 +1,8 @@
 //! Simulation of `paxos-core`: correct members pass, every kind of fault occurs, and each invariant
 //! detects its injected fault.
 
+use std::assert_matches;
+
 use proof_kit::linear::{Verdict, search, text};
 use proof_kit::storm::Options;
 use proof_kit::{Court, Fault, Hazard, Seeds, Word, hazard};
@@ -93,6 +95,6 @@ fn what_clients_saw_tells_of_faults_of_the_application() {
         let seen = breach.what.lines().last().expect("what clients saw");
         let read = text::parse(seen).expect("it can be read");
         let verdict = search::check(&read[0].history, search::STEPS_MAX);
-        assert!(matches!(verdict, Verdict::Contradiction { .. }), "{seen}");
+        assert_matches!(verdict, Verdict::Contradiction { .. }, "{seen}");
     }
 }

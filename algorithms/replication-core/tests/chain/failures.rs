@@ -1,5 +1,7 @@
 //! Chains whose members lose their storage, stall, are cut off or read a wrong clock.
 
+use std::assert_matches;
+
 use super::*;
 
 const LEASE_MILLIS: u64 = 400;
@@ -417,7 +419,7 @@ fn pong_to_a_ping_from_the_wrong_future_grants_no_lease_when_that_time_comes() {
     let ping = work(&mut nodes[0], 11_000).remove(0);
     nodes[1].handle_message(at(0), member(0), &ping.message);
     let pong = work(&mut nodes[1], 0).pop().unwrap();
-    assert!(matches!(pong.message.body, Body::Pong(..)));
+    assert_matches!(pong.message.body, Body::Pong(..));
     for millis in [1, 2, 6_000] {
         work(&mut nodes[0], millis);
     }

@@ -245,7 +245,7 @@ proptest! {
                 }
             }
             let answered = answer::<KEY, _>(&waiting.stores[1][..], &question, &mut [0; 99]).map(drop);
-            prop_assert!(matches!(answered, Ok(()) | Err(Error::Malformed)));
+            core::assert_matches!(answered, Ok(()) | Err(Error::Malformed));
             let _ = waiting.session.handle_frame(&reply);
             waiting.poll(NOW);
         }

@@ -1,5 +1,7 @@
 //! `Stamp` on machines that write, read and exchange messages, checked against the true order.
 
+use std::assert_matches;
+
 use clocks::bounded::{Clock, Interval, Read, Stamp};
 use clocks::hybrid::{self, Limits, Time};
 use clocks::{Canonical, DecodeError, Duration, WallTime};
@@ -30,7 +32,7 @@ fn read_restarts_only_within_the_uncertainty() {
     assert_eq!(again.read(time(120, 0)), Read::Visible);
     assert_eq!(again.read(time(130, 3)), Read::Visible);
     // A restart does not move the end of the uncertainty window.
-    assert!(matches!(again.read(time(150, 0)), Read::Restart(_)));
+    assert_matches!(again.read(time(150, 0)), Read::Restart(_));
     assert_eq!(again.read(time(151, 0)), Read::Invisible);
 }
 

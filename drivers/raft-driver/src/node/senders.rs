@@ -134,6 +134,7 @@ const PROPOSED: u16 = 2;
 const TOO_FAR: u16 = u16::MAX;
 
 /// What the leader knows of a forwarded command that has just arrived.
+#[derive(Debug)]
 pub(super) enum Arrival {
     /// A new command, which is to be proposed.
     First,
@@ -226,6 +227,8 @@ impl History {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -256,13 +259,13 @@ mod tests {
         };
         let mut history = History::new(NodeId::new(1), number(0), Instant::ZERO);
         for (count, index) in [(0, 10), (1, 11), (15, 11 + 65_532)] {
-            assert!(matches!(classify(&mut history, count), Arrival::First));
+            assert_matches!(classify(&mut history, count), Arrival::First);
             history.note_proposed(count, LogIndex::new(index));
         }
-        assert!(matches!(classify(&mut history, 0), Arrival::Late));
-        assert!(matches!(classify(&mut history, 1), Arrival::Proposed(11)));
-        assert!(matches!(classify(&mut history, 17), Arrival::First));
-        assert!(matches!(classify(&mut history, 1), Arrival::Late));
-        assert!(matches!(classify(&mut history, 2), Arrival::First));
+        assert_matches!(classify(&mut history, 0), Arrival::Late);
+        assert_matches!(classify(&mut history, 1), Arrival::Proposed(11));
+        assert_matches!(classify(&mut history, 17), Arrival::First);
+        assert_matches!(classify(&mut history, 1), Arrival::Late);
+        assert_matches!(classify(&mut history, 2), Arrival::First);
     }
 }

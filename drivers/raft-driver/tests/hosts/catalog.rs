@@ -1,5 +1,7 @@
 //! Creating, destroying and moving groups, and changing the hosts.
 
+use std::assert_matches;
+
 use raft_driver::server::host::{GroupError, Placement};
 use raft_driver::server::{Call, Error, Stop};
 use raft_driver::testing::Fault;
@@ -14,10 +16,7 @@ pub(super) fn succeed(world: &mut World, call: Call<()>) {
 #[track_caller]
 pub(super) fn refuse(world: &mut World, call: Call<()>, part: &str) {
     let result = world.block_on(call);
-    assert!(
-        matches!(&result, Err(Error::Invalid(why)) if why.contains(part)),
-        "{result:?}"
-    );
+    assert_matches!(&result, Err(Error::Invalid(why)) if why.contains(part));
 }
 
 /// Writes to a group, and returns the frames of groups that were sent meanwhile.
@@ -194,7 +193,7 @@ fn a_wiped_host_gets_its_groups_back_and_founds_none_again() {
     world.assert_holds(1, "three", 1..=3);
     // Its only copy is lost, and an empty group must not take its place.
     let read = world.group(1, "alone").read(|it| it.data.numbers.len());
-    assert!(matches!(world.block_on(read), Err(Error::Unavailable(_))));
+    assert_matches!(world.block_on(read), Err(Error::Unavailable(_)));
 }
 
 #[slow]

@@ -1,5 +1,6 @@
 //! The members of each group compare their states by themselves, and then sleep again.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_driver::server::host::Placement;
@@ -102,7 +103,7 @@ fn a_member_that_differs_after_a_restart_stops_before_another_host_may() {
     let call = world.host(1).ok_to_stop(1, SmallGroups::Protect);
     assert!(world.block_on(call).is_err());
     let stop = world.group(3, "group").status().stop;
-    assert!(matches!(stop, Some(Stop::State(why)) if why.contains("differs from")));
+    assert_matches!(stop, Some(Stop::State(why)) if why.contains("differs from"));
 
     world.outside.lock().unwrap().faulty_host = None;
     world.kill(3);

@@ -1,5 +1,7 @@
 //! What a host says of its groups' health, and the repairs that rely on that.
 
+use std::assert_matches;
+
 use raft_driver::server::host::Placement;
 use raft_driver::server::{Error, SmallGroups};
 
@@ -75,14 +77,14 @@ fn a_learner_that_is_about_to_vote_raises_the_majority_only_while_it_runs() {
     let ask = |about| group.ok_to_stop(about, SmallGroups::Protect);
     let answer = world.block_on(ask(3));
     assert!(is_running_learner());
-    assert!(matches!(answer, Err(Error::NotOkToStop(_))), "{answer:?}");
+    assert_matches!(answer, Err(Error::NotOkToStop(_)));
     assert_eq!(world.block_on(ask(4)), Ok(()));
 
     world.kill(4);
     world.run_for(3 * SECOND);
     assert_eq!(world.block_on(ask(3)), Ok(()));
     // The planned voters still need their own majority.
-    assert!(matches!(world.block_on(ask(2)), Err(Error::NotOkToStop(_))));
+    assert_matches!(world.block_on(ask(2)), Err(Error::NotOkToStop(_)));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! One group cannot harm another, and all share one budget of memory.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,10 +19,7 @@ fn a_state_that_fails_stops_only_its_own_replica_which_can_be_rebuilt() {
     let (replica, number) = (world.group(1, "broken"), world.number(1, "broken"));
     world.damage(number);
     world.push(2, "broken", 1..=3, 0);
-    assert!(matches!(
-        world.block_on(replica.stopped()),
-        Ok(Stop::State(_))
-    ));
+    assert_matches!(world.block_on(replica.stopped()), Ok(Stop::State(_)));
     world.push(1, "other", 1..=3, 0);
     world.run_for(SECOND);
     let status = world.host(1).status();
@@ -130,7 +128,7 @@ fn a_backup_of_a_host_is_restored_under_new_ids() {
     let (host, both) = (world.host(3), Ok(vec!["a".to_owned(), "b".to_owned()]));
     assert_eq!(world.block_on(host.backup(&directory)), both);
     let refused = world.block_on(host.restore(&directory, &Placement::any(3)));
-    assert!(matches!(refused, Err(Error::Invalid(why)) if why.contains("or destroy the group")));
+    assert_matches!(refused, Err(Error::Invalid(why)) if why.contains("or destroy the group"));
 
     let mut new = World::with(4, 1, |it| it.allow_missing_groups());
     for _ in 0..2 {
@@ -157,7 +155,7 @@ fn a_backup_of_a_host_is_restored_under_new_ids() {
     std::fs::remove_file(directory.path().join("b.memory.backup")).unwrap();
     let call = new.host(1).restore(&directory, &Placement::any(3));
     let refused = new.block_on(call);
-    assert!(matches!(refused, Err(Error::Invalid(why)) if why.contains("c.memory.backup")));
+    assert_matches!(refused, Err(Error::Invalid(why)) if why.contains("c.memory.backup"));
 }
 
 #[test]
@@ -184,10 +182,7 @@ fn a_missing_kind_stops_only_its_groups_and_loses_nothing() {
     let other = hosts.host(1).group::<Ledger>("b").unwrap();
     hosts.block_on(other.execute(&push(1, 0))).unwrap();
     let stop = hosts.host(1).groups().remove(0).status.unwrap().stop;
-    assert!(
-        matches!(&stop, Some(Stop::State(why)) if why.contains("no kind \"optional\"")),
-        "{stop:?}"
-    );
+    assert_matches!(&stop, Some(Stop::State(why)) if why.contains("no kind \"optional\""));
     hosts.restart(1);
     let group = hosts.host(1).group::<Sum>("a").unwrap();
     assert_eq!(hosts.block_on(group.execute(&1)), Ok(8));

@@ -1,5 +1,7 @@
 //! The journal that all groups share.
 
+use std::assert_matches;
+
 use raft_driver::server::Stop;
 use raft_driver::server::host::Placement;
 use raft_driver::testing::Fault;
@@ -151,7 +153,7 @@ fn a_failure_of_the_journal_stops_all_groups_and_says_so() {
     let call = world.group(1, "written").execute(&push(1, 0));
     assert!(world.block_on(call).is_err());
     let stop = world.block_on(host.stopped()).unwrap();
-    assert!(matches!(&stop, Stop::Storage(_, why) if why.contains("the journal of all groups")));
+    assert_matches!(&stop, Stop::Storage(_, why) if why.contains("the journal of all groups"));
     assert_eq!(world.block_on(idle.stopped()), Ok(stop));
     assert!(world.block_on(host.destroy("idle")).is_err());
 }

@@ -1,5 +1,6 @@
 //! Groups that are idle, and the heartbeats of hosts that watch over them.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_driver::server::host::Placement;
@@ -87,7 +88,7 @@ fn quiet_groups_fail_over_when_their_leader_is_not_open_yet_after_a_quick_restar
     world.hang(1, &[number]);
     let early = world.group(1, "g0").execute(&push(2, 0));
     assert!(failover(&mut world, 1) < 3 * SECOND);
-    assert!(matches!(world.block_on(early), Err(Error::Unavailable(_))));
+    assert_matches!(world.block_on(early), Err(Error::Unavailable(_)));
 }
 
 #[test]
@@ -112,7 +113,7 @@ fn a_quiet_leader_that_is_cut_off_confirms_no_read_and_steps_down() {
     let (mut world, _) = asleep(2);
     world.partition(&[1]);
     let read = world.group(1, "g0").read(|it| it.data.numbers.len());
-    assert!(matches!(world.block_on(read), Err(Error::Unavailable(_))));
+    assert_matches!(world.block_on(read), Err(Error::Unavailable(_)));
     assert!(!world.group(1, "g1").status().is_ready());
     let call = world.group(2, "g1").execute(&push(2, 0));
     world.block_on(call).unwrap();

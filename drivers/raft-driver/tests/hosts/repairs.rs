@@ -1,5 +1,7 @@
 //! Changes while hosts are down, and the ways out of a move that waits or a majority that is lost.
 
+use std::assert_matches;
+
 use raft_driver::server::host::{GroupError, Placement};
 use raft_driver::server::{Error, Stop};
 use raft_driver::testing::Chaos;
@@ -271,7 +273,7 @@ fn a_group_that_has_lost_its_majority_is_restored_from_its_survivor() {
     world.run_for(3 * SECOND);
     assert!(has_metric(&world, 1, "replicas_with_leader 0"));
     let empty = world.host(5).salvage(&directory);
-    assert!(matches!(world.block_on(empty), Err(Error::Backup(why)) if why.contains("no data")));
+    assert_matches!(world.block_on(empty), Err(Error::Backup(why)) if why.contains("no data"));
     let (host, saved) = (world.host(1), Ok(vec!["a".to_owned()]));
     assert_eq!(world.block_on(host.salvage(&directory)), saved);
     succeed(&mut world, host.destroy("a"));

@@ -1,5 +1,7 @@
 //! Directories that are old, full, damaged or another's, and logs that cannot be dropped.
 
+use std::assert_matches;
+
 use raft_driver::server::host::Placement;
 use raft_driver::server::{Error, Stop};
 use raft_driver::testing::{Chaos, Cluster};
@@ -58,10 +60,7 @@ fn a_full_disk_stops_the_host_and_loses_nothing() {
         }
         let stop = world.stop_reason(1);
         let is_full = |kind| kind == std::io::ErrorKind::StorageFull;
-        assert!(
-            matches!(stop, Some(Stop::Storage(kind, _)) if is_full(kind)),
-            "{stop:?}"
-        );
+        assert_matches!(stop, Some(Stop::Storage(kind, _)) if is_full(kind));
         world.restart(1);
         world.run_for(SECOND);
         directory.set_capacity(None);
@@ -232,7 +231,7 @@ fn a_later_backup_under_the_same_path_does_not_count_as_restored() {
     world.push(1, "a", 1..=30, 0);
     world.block_on(host.backup(&directory)).unwrap();
     let refused = world.block_on(restore());
-    assert!(matches!(refused, Err(Error::Invalid(why)) if why.contains("destroy the group")));
+    assert_matches!(refused, Err(Error::Invalid(why)) if why.contains("destroy the group"));
 }
 
 #[test]
@@ -241,7 +240,7 @@ fn a_host_that_has_not_joined_makes_no_backup() {
     world.wipe(1);
     world.restart(1);
     let call = world.host(1).backup(&directory);
-    assert!(matches!(world.block_on(call), Err(Error::Unavailable(_))));
+    assert_matches!(world.block_on(call), Err(Error::Unavailable(_)));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Hosts with real threads, sockets and directories.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex, RwLock, mpsc};
@@ -272,10 +273,10 @@ fn a_restore_is_refused_while_an_old_host_answers_and_is_awaited_until_it_has_su
         refused.restore(root, &alone).wait().unwrap_err(),
         "is still running",
     );
-    assert!(matches!(
+    assert_matches!(
         refused.restore_objection(),
         Some(server::Objection::Running { .. })
-    ));
+    );
     drop(refused);
     drop(old);
     assert_eq!(ask().unwrap().intent, server::Intent::Successor);
@@ -294,7 +295,7 @@ fn a_restore_is_refused_while_an_old_host_answers_and_is_awaited_until_it_has_su
     let new = start();
     assert!(!new.awaits_restore().unwrap());
     assert_says(old.stopped().wait().unwrap(), "was replaced");
-    assert!(matches!(old.status().stop, Some(server::Stop::Peer(_))));
+    assert_matches!(old.status().stop, Some(server::Stop::Peer(_)));
 }
 
 #[slow]
@@ -424,7 +425,7 @@ fn no_host_may_stop_while_two_refuse_each_others_certificates() {
     for (id, other) in [(1, 2), (2, 1)] {
         let host = &hosts[id as usize - 1];
         let status = wait_for(|| Some(host.status()).filter(|it| !it.alarms.is_empty()));
-        assert!(matches!(status.alarms[..], [Alarm::Network(_)]));
+        assert_matches!(status.alarms[..], [Alarm::Network(_)]);
         assert_says(status.to_prometheus(), "\"certificate_refused\"} 1\n");
         assert!(!status.health.is_ok_to_stop);
         assert_says(ask(id).unwrap_err(), &format!("node {other} do not accept"));
@@ -457,5 +458,5 @@ fn a_host_on_port_0_that_knows_no_other_waits_until_it_is_added() {
     group.execute(&push(1, 0)).wait().unwrap();
     assert_eq!(group.local_addr(), Some(address));
     let refused = group.create_cluster().wait();
-    assert!(matches!(refused, Err(Error::Invalid(_))), "{refused:?}");
+    assert_matches!(refused, Err(Error::Invalid(_)));
 }

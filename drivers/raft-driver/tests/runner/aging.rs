@@ -1,5 +1,6 @@
 //! Flash that wears out, ignores its writes, or is busy for a while.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -43,7 +44,7 @@ fn worn_page_is_reported_and_the_board_goes_on() {
             false => (sim.chips[0].cells().defects).push((4 * 1024, 0xff, Defect::StaysZero)),
         }
         sim.commit(node, 60);
-        assert!(matches!(events.take()[..], [Event::FlashWorn(wear)] if wear.bad_pages == 1));
+        assert_matches!(events.take()[..], [Event::FlashWorn(wear)] if wear.bad_pages == 1);
 
         let node = sim.start::<Old>(0);
         let event = sim.finish(async move { node.next_any_event().await });

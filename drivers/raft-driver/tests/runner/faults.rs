@@ -1,6 +1,8 @@
 //! Lost packets, power cuts, cancellation and firmware updates. `states.rs` and `Tally` check every
 //! applied command, answer and read.
 
+use std::assert_matches;
+
 use harness::flash_chips::{Kind, Tear};
 use harness::link_histories::noise;
 use harness::runner_histories::run_boards;
@@ -175,10 +177,7 @@ fn unreadable_command_stops_the_node_and_no_snapshot_skips_it() {
         }
         sim.run(1000);
         let stop = sim.stops[2].take();
-        assert!(
-            matches!(stop, Some(Error::UnreadableCommand { .. })),
-            "{stop:?}"
-        );
+        assert_matches!(stop, Some(Error::UnreadableCommand { .. }));
         let updated = sim.start::<Old>(2);
         sim.commit(updated, 1);
     }

@@ -2,6 +2,7 @@
 
 mod devices;
 
+use std::assert_matches;
 use std::path::Path;
 
 use harness::flash_chips::{Chip, Kind, Tear};
@@ -181,14 +182,8 @@ fn refused_migration_leaves_a_journal_that_the_old_firmware_runs_on() {
     let refused = migrate(&mut sim, (0, &one), |_| None, number);
     assert_eq!(refused, Err(Error::UnreadableState));
     let refused = migrate(&mut sim, (0, &one), numbers, |_| None);
-    assert!(
-        matches!(refused, Err(Error::UnreadableCommand { .. })),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(Error::UnreadableCommand { .. }));
     let refused = migrate(&mut sim, (1, &one), numbers, number);
-    assert!(
-        matches!(refused, Err(Error::Node(_))),
-        "another id: {refused:?}"
-    );
+    assert_matches!(refused, Err(Error::Node(_)), "another id: {refused:?}");
     run_nodes([(0, &one), (1, &two)], LOGGED + 1);
 }

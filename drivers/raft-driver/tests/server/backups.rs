@@ -1,5 +1,6 @@
 //! Backup, restore, and recovery from a lost majority.
 
+use std::assert_matches;
 use std::fs;
 use std::io::ErrorKind;
 
@@ -69,7 +70,7 @@ fn a_failed_backup_leaves_the_last_one_and_no_other_file() {
     push(&cluster[1], 1..=1);
     let fails = |path, part| {
         let error = cluster[1].backup(path).wait().unwrap_err();
-        assert!(matches!(error, Error::Backup(_)), "{error}");
+        assert_matches!(error, Error::Backup(_), "{error}");
         assert_says(error, part);
     };
     fails(cluster.site.path("missing/backup"), "missing");
@@ -91,7 +92,7 @@ fn a_failed_backup_leaves_the_last_one_and_no_other_file() {
 fn a_backup_cannot_overwrite_the_files_of_the_node() {
     let mut cluster = Cluster::holding(1..=1);
     let result = cluster[1].backup(cluster.site.path("1/journal")).wait();
-    assert!(matches!(result, Err(Error::Backup(_))), "{result:?}");
+    assert_matches!(result, Err(Error::Backup(_)));
     cluster.restart(1);
     cluster.assert_holds([1]);
 }

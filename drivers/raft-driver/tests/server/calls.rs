@@ -1,5 +1,6 @@
 //! Commands and reads: executors, deadlines, backpressure, failover and shutdown.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -91,10 +92,10 @@ fn a_deadline_says_whether_the_command_may_have_been_applied() {
     let node = cluster[follower].with_timeout(SHORT);
     status_when(&node, |status| status.leader.is_none());
     let error = node.execute(&Command::Push(1)).wait().unwrap_err();
-    assert!(matches!(error, Error::Unavailable(_)), "{error}");
+    assert_matches!(error, Error::Unavailable(_), "{error}");
     assert!(error.is_temporary() && !error.may_have_applied());
     let read = node.read(Ledger::lines).wait();
-    assert!(matches!(read, Err(Error::Unavailable(_))), "{read:?}");
+    assert_matches!(read, Err(Error::Unavailable(_)));
     let local = cluster[follower].read_local(Ledger::lines);
     assert_eq!(local.wait(), Ok(vec![]));
     status_when(&node, |status| status.counters.calls_timed_out == 2);
@@ -122,7 +123,7 @@ fn a_leader_that_is_cut_off_serves_no_stale_read_and_its_commands_are_sent_again
     push(&cluster[other], 1..=1);
     let read = cluster[old].read(Ledger::lines);
     let hasty = cluster[old].with_timeout(SHORT).read(Ledger::lines).wait();
-    assert!(matches!(hasty, Err(Error::Unavailable(_))), "{hasty:?}");
+    assert_matches!(hasty, Err(Error::Unavailable(_)));
     cluster.site.switch().heal();
     assert_eq!(read.wait().unwrap()[0].number, 1);
     command.wait().unwrap();
@@ -214,7 +215,7 @@ fn callers_at_followers_see_no_error_when_the_leader_dies() {
         clients[0].advance();
         // A panic stops a node at once, with commands in flight and without a transfer.
         cluster.probe(leader).set(Hook::Apply, Fault::Panic);
-        assert!(matches!(stop_of(&cluster[leader]), Stop::Panicked(_)));
+        assert_matches!(stop_of(&cluster[leader]), Stop::Panicked(_));
         for client in clients {
             client.advance();
             expected.extend(client.finish());
@@ -319,10 +320,7 @@ fn a_shutdown_without_a_cluster_ends_the_waiting_calls() {
     cluster.start(1);
     let (command, change) = (cluster[1].execute(&Command::Push(1)), cluster[1].remove(2));
     let hasty = cluster[1].with_timeout(SHORT).read(|_| ()).wait();
-    assert!(matches!(
-        hasty,
-        Err(Error::Unavailable(Waiting::Discovery { .. }))
-    ));
+    assert_matches!(hasty, Err(Error::Unavailable(Waiting::Discovery { .. })));
     cluster.stop(1);
     assert_eq!(ended(command), Err(Error::Stopped(Stop::Shutdown)));
     assert_says(ended(change).unwrap_err(), "it was shut down");

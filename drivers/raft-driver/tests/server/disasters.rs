@@ -1,5 +1,6 @@
 //! Restores with a list of members, replaced clusters, and a majority that has lost commands.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -88,10 +89,10 @@ fn an_old_majority_stops_beside_a_recovered_node_until_it_is_resumed() {
     for id in 1..=2 {
         cluster.start(id);
         assert_says(stop_of(&cluster[id]), "keep this directory");
-        assert!(matches!(
+        assert_matches!(
             cluster[id].status().stop,
             Some(Stop::Peer(PeerStop::Replaced { .. }))
-        ));
+        );
         cluster.stop(id);
     }
     push(&cluster[3], 4..=4);
@@ -99,10 +100,10 @@ fn an_old_majority_stops_beside_a_recovered_node_until_it_is_resumed() {
 
     for id in 1..=2 {
         let error = cluster.try_start(id).unwrap_err();
-        assert!(matches!(
+        assert_matches!(
             Stop::of(&error),
             Some(Stop::Peer(PeerStop::Replaced { .. }))
-        ));
+        );
         assert_says(error, "was replaced");
         assert!(wait_for(|| resume(cluster.site.path(id)).ok()));
         cluster.start(id);
@@ -150,11 +151,9 @@ fn a_recovery_is_refused_while_another_voter_answers_and_the_node_stays_a_member
             .successor(3)
             .recover(before.group, Ledger::default())
             .unwrap_err();
-        assert!(
-            matches!(
-                Stop::of(&error),
-                Some(Stop::Refused(Objection::Running { .. }))
-            ),
+        assert_matches!(
+            Stop::of(&error),
+            Some(Stop::Refused(Objection::Running { .. })),
             "{error}"
         );
         assert_says(error, "run `resume`");
@@ -214,11 +213,9 @@ fn a_dry_run_asks_the_old_members_and_leaves_the_node_a_member() {
             };
             for refused in ask(&cluster.site) {
                 let error = refused.unwrap_err();
-                assert!(
-                    matches!(
-                        Stop::of(&error),
-                        Some(Stop::Refused(Objection::Running { .. }))
-                    ),
+                assert_matches!(
+                    Stop::of(&error),
+                    Some(Stop::Refused(Objection::Running { .. })),
                     "{error}"
                 );
             }
@@ -326,10 +323,10 @@ fn a_stop_that_a_handshake_finds_is_recorded_before_it_is_logged() {
         let builder = site.builder(1).replacing(old[1].status().cluster.unwrap());
         let _new = builder.restore(backup, Ledger::default()).unwrap();
         wait_for(|| log.text().find("was replaced"));
-        assert!(matches!(
+        assert_matches!(
             old[1].status().stop,
             Some(Stop::Peer(PeerStop::Replaced { .. }))
-        ));
+        );
         wait_for(|| old.site.path("1/replaced").exists().then_some(()));
     }
 }
@@ -457,7 +454,7 @@ fn roll_back(seed: u64, has_snapshot: bool) -> bool {
         assert_eq!(cluster.block_on(read), Ok(truth), "seed {seed}");
         return false;
     };
-    assert!(matches!(stop, Stop::State(_)), "seed {seed}: {stop}");
+    assert_matches!(stop, Stop::State(_), "seed {seed}: {stop}");
     assert_says(&stop, "keep this node's data");
     assert_says(cluster.try_restart(1).unwrap_err(), "keep this node's data");
     true

@@ -1,5 +1,6 @@
 //! Nodes whose log blocks or panics, or whose directory is deleted while they run.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake, Waker};
@@ -31,8 +32,8 @@ fn a_blocked_loop_claims_nothing_and_ends_its_calls_until_it_runs_again() {
     let snapshot = node.snapshot();
     let status = status_when(node, |status| status.is_expired);
     assert!(!status.is_ready() && !status.is_leader() && !status.health.can_commit());
-    assert!(matches!(ended(taken), Err(Error::Unavailable(_))));
-    assert!(matches!(ended(watch), Err(Error::Unavailable(_))));
+    assert_matches!(ended(taken), Err(Error::Unavailable(_)));
+    assert_matches!(ended(watch), Err(Error::Unavailable(_)));
     let hasty = node.with_timeout(SHORT);
     assert_eq!(ended(hasty.execute(&Command::Push(9))), Err(STUCK));
     assert_eq!(
@@ -70,7 +71,7 @@ fn a_stop_is_recorded_and_ends_the_calls_before_it_is_logged() {
     cluster.probe(1).set(Hook::Apply, Fault::Panic);
     let fatal = cluster[1].execute(&Command::Push(2));
     wait_for(|| log.text().find("the node has stopped"));
-    assert!(matches!(cluster[1].status().stop, Some(Stop::Panicked(_))));
+    assert_matches!(cluster[1].status().stop, Some(Stop::Panicked(_)));
     assert!(fatal.is_finished());
 }
 
@@ -107,7 +108,7 @@ fn a_node_without_its_directory_is_not_sound_and_still_gives_a_backup() {
     let answer = cluster[other]
         .ok_to_stop(other, SmallGroups::Protect)
         .wait();
-    assert!(matches!(answer, Err(Error::NotOkToStop(_))), "{answer:?}");
+    assert_matches!(answer, Err(Error::NotOkToStop(_)));
     cluster.backup(lost, "backup");
 
     std::fs::rename(&aside, &lock).unwrap();

@@ -1,5 +1,6 @@
 //! State machines that are slow, panic or fail, and directories that fail.
 
+use std::assert_matches;
 use std::fs;
 use std::io::ErrorKind;
 use std::sync::Mutex;
@@ -62,7 +63,7 @@ fn a_state_that_does_not_keep_up_is_reported_and_loses_nothing() {
     let calls: Vec<_> = (0..32).map(|_| cluster[1].execute(&long)).collect();
     status_when(&cluster[1], |it| it.waiting == Some(Waiting::Backlog));
     let read = cluster[1].with_timeout(SHORT).read_local(|_| ()).wait();
-    assert!(matches!(read, Err(Error::Unavailable(_))), "{read:?}");
+    assert_matches!(read, Err(Error::Unavailable(_)));
     cluster.probe(1).clear();
     (calls.into_iter().chain([first])).for_each(|call| _ = call.wait().unwrap());
     assert_eq!(cluster.probe(1).calls(Hook::Apply), 33);
@@ -127,7 +128,7 @@ fn a_failed_apply_stops_the_node_and_is_repeated_at_the_next_start() {
         cluster[1].execute(&Command::Push(1)).wait(),
         Err(Error::Unknown)
     );
-    assert!(matches!(stop_of(&cluster[1]), Stop::State(_)));
+    assert_matches!(stop_of(&cluster[1]), Stop::State(_));
     assert_says(stop_of(&cluster[1]), "planted in Apply");
     cluster.probe(1).clear();
     cluster.restart(1);
@@ -157,7 +158,7 @@ fn a_panic_in_a_read_fails_only_that_call() {
         node.read_local(|_| panic!("planted")),
     ] {
         let result: Result<(), _> = call.wait();
-        assert!(matches!(result, Err(Error::Invalid(_))), "{result:?}");
+        assert_matches!(result, Err(Error::Invalid(_)));
     }
     push(node, 1..=1);
 }
@@ -170,7 +171,7 @@ fn a_failed_restore_stops_the_node_and_its_next_start_restores_again() {
         .probe(2)
         .set(Hook::Restore, Fault::Fail(ErrorKind::Other));
     cluster.add_learner(2);
-    assert!(matches!(stop_of(&cluster[2]), Stop::State(_)));
+    assert_matches!(stop_of(&cluster[2]), Stop::State(_));
     assert_says(stop_of(&cluster[2]), "`restore` failed: planted");
     cluster.stop(2);
     assert_says(cluster.try_start(2).unwrap_err(), "planted in Restore");
@@ -192,7 +193,7 @@ fn a_journal_that_cannot_be_written_stops_the_node_and_loses_nothing() {
         wait_for(|| fs::create_dir(obstacle).ok());
     }
     pad_until(&cluster[1], |status| status.stop.is_some());
-    assert!(matches!(stop_of(&cluster[1]), Stop::Storage(..)));
+    assert_matches!(stop_of(&cluster[1]), Stop::Storage(..));
     assert_says(stop_of(&cluster[1]), cluster.site.path(1).to_str().unwrap());
     obstacles.iter().try_for_each(fs::remove_dir).unwrap();
     cluster.restart(1);
@@ -216,7 +217,7 @@ fn a_member_with_an_older_copy_of_its_directory_stops_for_good() {
         copy_directory(&copy, &own);
         cluster.start(2);
         let stop = stop_of(&cluster[2]);
-        assert!(matches!(stop, Stop::Amnesia | Stop::Peer(_)), "{stop}");
+        assert_matches!(stop, Stop::Amnesia | Stop::Peer(_), "{stop}");
         cluster.stop(2);
         assert_says(cluster.try_start(2).unwrap_err(), "older copy");
         cluster.wipe(2);

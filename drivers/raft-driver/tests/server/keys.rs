@@ -1,5 +1,6 @@
 //! Exactly-once execution by idempotency keys.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_driver::server::Error;
@@ -67,7 +68,7 @@ fn a_key_has_1_to_255_bytes() {
     let cluster = Cluster::switched(1);
     for len in [0, 256] {
         let call = cluster[1].execute_once(vec![0; len], &Command::Push(9));
-        assert!(matches!(call.wait(), Err(Error::Invalid(_))));
+        assert_matches!(call.wait(), Err(Error::Invalid(_)));
     }
     push(&cluster[1], 1..=1);
     cluster.assert_holds([1]);

@@ -1,5 +1,7 @@
 //! Nodes that start without a list, and get their cluster from an operator's call.
 
+use std::assert_matches;
+
 use raft_driver::Role;
 use raft_driver::server::{Builder, Error, Handle, Refusal, Waiting};
 
@@ -134,7 +136,7 @@ fn a_failed_first_snapshot_is_reported_and_the_cluster_exists() {
     cluster.probe(1).set(Hook::Write, full);
     start(&mut cluster, 1);
     let created = cluster[1].create_cluster().wait();
-    assert!(matches!(created, Err(Error::Snapshot(_))), "{created:?}");
+    assert_matches!(created, Err(Error::Snapshot(_)));
     cluster.probe(1).clear();
     assert_eq!(cluster[1].snapshot().wait(), Ok(()));
     push(&cluster[1], 1..=1);

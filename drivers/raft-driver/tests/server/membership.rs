@@ -1,5 +1,6 @@
 //! Changes of the members and of the leader.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_driver::NodeId;
@@ -189,7 +190,7 @@ fn a_removed_node_stops_and_stays_out_until_it_is_added_again() {
     push(&cluster[other], 1..=3);
     // The node may learn of its removal, and stop, before the leader's answer arrives.
     let result = cluster[removed].remove(removed).wait();
-    assert!(matches!(result, Ok(_) | Err(Error::Unknown)), "{result:?}");
+    assert_matches!(result, Ok(_) | Err(Error::Unknown));
     assert_eq!(stop_of(&cluster[removed]), Stop::Removed);
     let result = cluster[removed].execute(&Command::Push(9)).wait();
     assert_eq!(result, Err(Error::Stopped(Stop::Removed)));
@@ -260,7 +261,7 @@ fn a_wiped_first_node_creates_no_second_cluster() {
     cluster.wipe(1);
     cluster.start(1);
     let stop = stop_of(&cluster[1]);
-    assert!(matches!(stop, Stop::Wiped { .. } | Stop::Peer(_)), "{stop}");
+    assert_matches!(stop, Stop::Wiped { .. } | Stop::Peer(_), "{stop}");
     assert_says(stop_of(&cluster[1]), "`join`");
     cluster.stop(1);
     cluster.wipe(1);
@@ -288,10 +289,7 @@ fn changes_that_cannot_be_made_are_refused() {
         assert_eq!(call.wait(), Err(Error::Refused(refusal)));
     }
     for address in ["", "portless", &format!("{}:1", "a".repeat(300))] {
-        assert!(matches!(
-            node.add(3, address).wait(),
-            Err(Error::Invalid(_))
-        ));
+        assert_matches!(node.add(3, address).wait(), Err(Error::Invalid(_)));
     }
     // A change that has nothing to do succeeds.
     for call in [node.promote(1), node.demote(2), node.transfer(Some(1))] {
@@ -312,7 +310,7 @@ fn a_voter_that_has_not_joined_does_not_count_as_another_voter() {
     let pending = cluster[1].add(2, cluster.site.address(2));
     status_when(&cluster[1], |status| status.members.len() == 2);
     for call in [cluster[1].remove(1), cluster[1].demote(1)] {
-        assert!(matches!(call.wait(), Err(Error::Refused(_))));
+        assert_matches!(call.wait(), Err(Error::Refused(_)));
     }
     cluster[1].remove(2).wait().unwrap();
     let withdrawn = Refusal::NotAMember(NodeId::new(2));

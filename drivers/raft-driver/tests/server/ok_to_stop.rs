@@ -1,5 +1,6 @@
 //! The three answers about a group's health, and the guards that use them, in virtual time.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_driver::NodeId;
@@ -67,10 +68,10 @@ fn no_member_says_that_it_can_commit_while_the_disks_of_a_majority_hang() {
         ids.iter()
             .all(|id| !status(&cluster, *id).health.can_commit())
     );
-    assert!(matches!(
+    assert_matches!(
         ask(&mut cluster, ids[0], ids[1]),
         Err(Error::Unavailable(_))
-    ));
+    );
 }
 
 #[test]
@@ -107,10 +108,10 @@ fn only_a_whole_group_of_one_or_two_has_an_override() {
         if nodes == 3 {
             cluster.kill(leader % 3 + 1);
         }
-        assert!(matches!(
+        assert_matches!(
             ask(&mut cluster, leader, leader),
             Err(Error::NotOkToStop(_))
-        ));
+        );
         let call = cluster
             .handle(leader)
             .ok_to_stop(leader, SmallGroups::AllowOutage);
@@ -127,12 +128,9 @@ fn a_change_that_relies_on_a_voter_with_a_hung_disk_waits_while_commands_go_on()
     let node = cluster.handle(leader).with_timeout(2 * SECOND);
     for call in [node.remove(follower), node.transfer(Some(hung))] {
         let error = cluster.block_on(call).unwrap_err();
-        assert!(
-            matches!(
-                error,
-                Error::Unavailable(Waiting::CatchingUp) | Error::Refused(Refusal::NoQuorum)
-            ),
-            "{error:?}"
+        assert_matches!(
+            error,
+            Error::Unavailable(Waiting::CatchingUp) | Error::Refused(Refusal::NoQuorum)
         );
     }
     assert_eq!(

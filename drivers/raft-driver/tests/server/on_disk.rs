@@ -1,5 +1,6 @@
 //! A state that is stored on its own, with its applied index and streamed snapshots.
 
+use std::assert_matches;
 use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -270,7 +271,7 @@ fn a_failed_sync_stops_the_node_before_the_log_is_dropped() {
         .probe(1)
         .set(Hook::Sync, Fault::Fail(ErrorKind::StorageFull));
     pad_until(&cluster[1], |status| status.stop.is_some());
-    assert!(matches!(stop_of(&cluster[1]), Stop::State(_)));
+    assert_matches!(stop_of(&cluster[1]), Stop::State(_));
     assert_says(stop_of(&cluster[1]), "`sync` failed: planted");
     assert!(!cluster.state_path(1).exists());
     cluster.probe(1).clear();

@@ -1,5 +1,6 @@
 //! What a directory stores of how its cluster began, and restarts with other arguments.
 
+use std::assert_matches;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -34,7 +35,7 @@ fn assert_waits_for_the_others(node: &Handle<Ledger>) {
     let status = status_when(node, |it| it.is_leader() && it.applied_index > 0);
     assert_eq!(status.waiting, Some(Waiting::Bootstrap));
     let result = node.with_timeout(SHORT).execute(&Command::Push(9)).wait();
-    assert!(matches!(result, Err(Error::Unavailable(_))), "{result:?}");
+    assert_matches!(result, Err(Error::Unavailable(_)));
 }
 
 fn finish_bootstrap(cluster: &mut Cluster) {

@@ -1,5 +1,6 @@
 //! Restores at the addresses of a cluster that was restored before, and still runs.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 
 use raft_driver::server::{Intent, RestoreOutcome, Stop};
@@ -51,7 +52,7 @@ fn a_dry_run_names_a_member_of_an_earlier_restore_at_a_listed_address() {
 
         new.stop_all(1..=2);
         let error = ask(&new.site).unwrap_err();
-        assert!(matches!(Stop::of(&error), Some(Stop::Refused(_))));
+        assert_matches!(Stop::of(&error), Some(Stop::Refused(_)));
         assert_says(error, &format!("running at {}", new.site.address(3)));
         new.stop(3);
         assert_eq!(ask(&new.site).unwrap().intent, intent);

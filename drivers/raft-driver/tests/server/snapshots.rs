@@ -1,5 +1,6 @@
 //! Snapshots, the log on disk, and members that catch up from them.
 
+use std::assert_matches;
 use std::fs;
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -66,7 +67,7 @@ fn a_snapshot_is_saved_on_request_and_a_failure_is_returned() {
     push(&cluster[2], 1..=3);
     cluster.probe(2).set(Hook::Write, Fault::Garble);
     let error = ended(cluster[2].snapshot()).unwrap_err();
-    assert!(matches!(error, Error::Snapshot(_)), "{error}");
+    assert_matches!(error, Error::Snapshot(_), "{error}");
     cluster.probe(2).clear();
     // The second and third have nothing new to save.
     for calls in [2, 1] {
@@ -206,7 +207,7 @@ fn a_transfer_finishes_while_writes_and_newer_snapshots_go_on() {
     cluster.assert_holds(1..=5);
     let is_installed = |it: &Event| matches!(it, Event::SnapshotInstalled { .. });
     let installed = event(&mut cluster[2].events(), is_installed);
-    assert!(matches!(installed, Event::SnapshotInstalled { index } if index <= began.commit_index));
+    assert_matches!(installed, Event::SnapshotInstalled { index } if index <= began.commit_index);
     assert_eq!(cluster.probe(2).calls(Hook::Restore), 1);
     wait_for(|| (files(&cluster.site.path(1), "snapshot-").len() == 1).then_some(()));
 }

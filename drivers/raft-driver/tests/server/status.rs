@@ -1,5 +1,6 @@
 //! Status, events, counters, and the reasons for waiting.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use raft_driver::server::{Error, Event, Status, Stop, Waiting};
@@ -114,7 +115,7 @@ fn a_slow_reader_is_told_how_many_events_it_has_missed() {
     }
     let mut late = cluster[1].events();
     cluster.stop(1);
-    assert!(matches!(slow.blocking_recv(), Some(Event::Missed(4..))));
+    assert_matches!(slow.blocking_recv(), Some(Event::Missed(4..)));
     let [slow, late] =
         [&mut slow, &mut late].map(|it| Vec::from_iter(std::iter::from_fn(|| it.blocking_recv())));
     assert_eq!(

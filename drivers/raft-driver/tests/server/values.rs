@@ -1,5 +1,6 @@
 //! What serde can and cannot carry in commands, answers and states.
 
+use std::assert_matches;
 use std::time::{Duration, SystemTime};
 
 use raft_driver::server::{Context, Error, InMemory, Settings};
@@ -105,7 +106,8 @@ fn a_command_that_cannot_be_read_back_never_enters_the_log() {
     let value = (0..300).fold(Value::Null, |inner, _| Value::Array(vec![inner]));
     for edit in [Edit::WriteOnly, Edit::ReadOnly, Edit::Replace { value }] {
         let error = node.execute(&edit).wait().unwrap_err();
-        assert!(matches!(error, Error::Invalid(_)) && !error.may_have_applied());
+        assert_matches!(error, Error::Invalid(_));
+        assert!(!error.may_have_applied());
         assert_says(error, "values::Edit");
     }
     let edit = Edit::Replace { value: json!(1) };

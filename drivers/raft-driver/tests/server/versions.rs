@@ -1,5 +1,6 @@
 //! Two versions of a state machine, in a rolling upgrade and in the wrong order.
 
+use std::assert_matches;
 use std::io;
 
 use raft_driver::server::{
@@ -145,7 +146,7 @@ fn a_newer_snapshot_is_refused_with_pauses_until_the_node_is_upgraded() {
         "version 2 of the state machine, and this program has 1",
     );
     let status = status_when(&old, |status| status.counters.snapshots_failed >= 2);
-    assert!(matches!(status.waiting, Some(Waiting::SnapshotRefused(_))));
+    assert_matches!(status.waiting, Some(Waiting::SnapshotRefused(_)));
     // A slow machine only makes this easier to meet.
     let pauses = status.counters.snapshots_failed as u32 - 1;
     assert!(ELECTION_TIMEOUT_MAX * pauses <= began.elapsed());
@@ -174,7 +175,7 @@ fn a_newer_command_stops_an_old_node_until_it_is_upgraded() {
     leader.add_learner(2, site.address(2)).wait().unwrap();
     assert_eq!(old.execute(&OldCommand::Add { amount: 3 }).wait(), Ok(3));
     assert_eq!(leader.execute(&NewCommand::Double).wait(), Ok(6));
-    assert!(matches!(stop_of(&old), Stop::State(_)));
+    assert_matches!(stop_of(&old), Stop::State(_));
     assert_says(stop_of(&old), "written by version 2");
     let upgraded = start::<New>(&site, 2).unwrap();
     assert_eq!(upgraded.read(|new| new.total).wait(), Ok(6));

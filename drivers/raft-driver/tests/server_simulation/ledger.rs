@@ -3,6 +3,7 @@
 //! A command's answer is its position in that history, and a read returns a position too. So the
 //! order of all calls is known, and linearizability needs no search.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::ops::Deref;
@@ -405,16 +406,13 @@ fn a_version_that_falls_or_differs_at_a_replay_is_caught() {
     let mut history = History::default();
     assert!(history.record(first).is_ok());
     let broken = [1, 2].map(|count| history.record(at(count)).unwrap_err().0);
-    assert!(matches!(broken, [Invariant::Agreement, Invariant::Version]));
+    assert_matches!(broken, [Invariant::Agreement, Invariant::Version]);
 }
 
 #[test]
 fn a_state_that_skips_a_command_breaks_agreement() {
     let mut history = History::default();
     assert!(history.record(at(1)).is_ok());
-    assert!(matches!(
-        history.record(at(3)),
-        Err((Invariant::Agreement, _))
-    ));
+    assert_matches!(history.record(at(3)), Err((Invariant::Agreement, _)));
     assert!(history.record(at(2)).is_ok());
 }

@@ -1,5 +1,6 @@
 //! `apply_batch`: where batches end, when answers leave, and states that break its rules.
 
+use std::assert_matches;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -267,7 +268,7 @@ fn a_state_without_batches_answers_each_command_at_once() {
     let mut node = Alone::new(Settings::new(), Sum::default);
     let calls = [1, u64::MAX].map(|it| node.queue(node.0.handle(1).execute(&it)));
     assert_eq!(node.finish(calls), [Ok(1), Err(Error::Unknown)]);
-    assert!(matches!(node.0.stop_reason(1), Some(Stop::Panicked(_))));
+    assert_matches!(node.0.stop_reason(1), Some(Stop::Panicked(_)));
 }
 
 #[test]

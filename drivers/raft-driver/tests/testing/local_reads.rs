@@ -1,5 +1,6 @@
 //! `execute_indexed`, `read_after` and `watch`.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,10 +24,7 @@ fn read_after_waits_for_its_position_and_needs_no_leader() {
     assert_eq!((sum, Some(position.cluster)), (5, node.status().cluster));
     let hasty = node.with_timeout(SECOND).read_after(position, |sum| sum.0);
     let patient = node.read_after(position, |sum| sum.0);
-    assert!(matches!(
-        cluster.block_on(hasty),
-        Err(Error::Unavailable(_))
-    ));
+    assert_matches!(cluster.block_on(hasty), Err(Error::Unavailable(_)));
     cluster.heal();
     assert_eq!(cluster.block_on(patient), Ok(5));
 
@@ -65,7 +63,7 @@ fn a_position_survives_as_text_and_is_refused_after_a_restore() {
         .unwrap();
     assert_eq!(lost.to_string().parse(), Ok(lost));
     for text in ["", "7", "-", "x-1", "1-", "1--1", "1-18446744073709551616"] {
-        assert!(matches!(text.parse::<Position>(), Err(Error::Invalid(_))));
+        assert_matches!(text.parse::<Position>(), Err(Error::Invalid(_)));
     }
 
     cluster.wipe(1);
@@ -73,7 +71,7 @@ fn a_position_survives_as_text_and_is_refused_after_a_restore() {
     let node = (cluster.start(1, &Settings::new(), &members, from, Sum(0))).unwrap();
     while cluster.block_on(node.execute_indexed(&0)).unwrap().1.index < lost.index {}
     let read = cluster.block_on(node.read_after(lost, |sum| sum.0));
-    assert!(matches!(read, Err(Error::Invalid(_))), "{read:?}");
+    assert_matches!(read, Err(Error::Invalid(_)));
 }
 
 #[test]
@@ -86,10 +84,7 @@ fn a_watch_looks_at_once_and_after_commands_and_has_no_deadline() {
     assert_eq!(add(&mut cluster, 1, 2), Ok(2));
     cluster.run_for(3 * SECOND);
     assert!(!watch.is_finished());
-    assert!(matches!(
-        cluster.block_on(panics),
-        Err::<(), _>(Error::Invalid(_))
-    ));
+    assert_matches!(cluster.block_on(panics), Err::<(), _>(Error::Invalid(_)));
     assert_eq!(add(&mut cluster, 3, 2), Ok(4));
     assert_eq!(cluster.block_on(watch), Ok(4));
 }
@@ -103,19 +98,13 @@ fn a_watch_fails_when_its_node_is_cut_off_hangs_or_stops() {
         let node = cluster.handle(id);
         let watch = at_least(&node, 1);
         cluster.partition(&[id]);
-        assert!(matches!(
-            cluster.block_on(watch),
-            Err(Error::Unavailable(_))
-        ));
+        assert_matches!(cluster.block_on(watch), Err(Error::Unavailable(_)));
         assert!(!node.status().is_ready());
 
         // A new one waits until the node is ready, so a caller that tries again does not spin.
         let (began, watch) = (cluster.elapsed(), at_least(&node, 1));
         let hasty = at_least(&node.with_timeout(SECOND), 0);
-        assert!(matches!(
-            cluster.block_on(hasty),
-            Err(Error::Unavailable(_))
-        ));
+        assert_matches!(cluster.block_on(hasty), Err(Error::Unavailable(_)));
         assert!(cluster.elapsed() >= began + SECOND && !watch.is_finished());
         cluster.heal();
         cluster.run_until(|_| node.status().is_ready());
@@ -182,5 +171,5 @@ fn a_watch_ends_when_no_leader_was_heard_for_the_longest_election_timeout() {
     cluster.partition(&[follower]);
     cluster.run_for(2 * SECOND + Duration::from_millis(100));
     assert!(watch.is_finished());
-    assert!(matches!(watch.wait(), Err(Error::Unavailable(_))));
+    assert_matches!(watch.wait(), Err(Error::Unavailable(_)));
 }

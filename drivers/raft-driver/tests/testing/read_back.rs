@@ -1,5 +1,6 @@
 //! States that serde writes, and cannot read back as they were.
 
+use std::assert_matches;
 use std::net::IpAddr;
 
 use raft_driver::server::{Alarm, Context, Digest, Error, Frozen, InMemory, Settings};
@@ -149,7 +150,7 @@ fn a_command_that_would_be_read_back_changed_is_refused_without_an_effect() {
     let null = patch(Value::Null);
     for call in [node.execute(&null), node.execute_once("key", &null)] {
         let error = cluster.block_on(call).unwrap_err();
-        assert!(matches!(error, Error::Invalid(_)));
+        assert_matches!(error, Error::Invalid(_));
         assert_says(&error, "the field `latest` of `Command`");
         assert_says(&error, "use an enum");
     }
@@ -244,7 +245,7 @@ fn a_command_that_is_nested_too_deeply_in_enums_is_refused_when_it_is_submitted(
         cluster.block_on(cluster.handle(1).execute(&chain))
     };
     assert_eq!(execute(512), Ok(()));
-    assert!(matches!(execute(513), Err(Error::Invalid(why)) if why.contains("512 levels")));
+    assert_matches!(execute(513), Err(Error::Invalid(why)) if why.contains("512 levels"));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Migrations of keys with several replicas.
 
+use std::assert_matches;
+
 use hashring::migration::{Migration, Progress, Route};
 use hashring::plan::{Chosen, Move, Plan, Positions};
 use hashring::{Key, Placement};
@@ -114,7 +116,7 @@ fn positions_that_only_lose_a_copy_do_not_end_the_migration() {
     let piece = migration.poll_piece(seconds(0));
     assert_eq!(piece, Some(copy(100, 199, 2, 3)));
     let lost = migration.holders(Key::at(0));
-    assert!(matches!(lost, Route::One(set) if set.nodes() == [1, 2]));
+    assert_matches!(lost, Route::One(set) if set.nodes() == [1, 2]);
 }
 
 #[test]

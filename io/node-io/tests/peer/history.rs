@@ -1,5 +1,7 @@
 //! What a node remembers of itself and its peers, and when it stores that.
 
+use std::assert_matches;
+
 use harness::journal_histories::warnings;
 use node_io::peer::{History, Peers, Settings};
 use node_io::testing::SimulatedDirectory;
@@ -78,10 +80,7 @@ fn an_invalid_line_in_any_file_prevents_the_start() {
         let mut directory = SimulatedDirectory::new();
         file::store(&mut directory, name, b"1 2\n").unwrap();
         let error = Peers::open(directory, identity(1, 1), settings(1)).unwrap_err();
-        assert!(
-            matches!(&error, Error::Damaged { file, .. } if file == name),
-            "{error}"
-        );
+        assert_matches!(&error, Error::Damaged { file, .. } if file == name, "{error}");
     }
 }
 
@@ -97,7 +96,7 @@ fn an_announced_address_has_at_most_255_bytes_and_no_blanks() {
     };
     assert!(Pair::connect(&start(&"a".repeat(255)).unwrap(), &node(1, 2)).carries(b"a"));
     for address in [&"a".repeat(256), "host :1", "host\0:1"] {
-        assert!(matches!(start(address), Err(Error::Misuse(_))), "{address}");
+        assert_matches!(start(address), Err(Error::Misuse(_)), "{address}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! The listener and the links of the tokio transport.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::time::Duration;
 
@@ -83,7 +84,7 @@ async fn the_frames_before_the_end_of_a_link_are_delivered() {
     assert!(sender.is_flushed());
     drop(sender);
     assert_eq!(receiver.receive().await.unwrap(), queue(&[b"last"]));
-    assert!(matches!(receiver.receive().await, Err(Closed::Lost(_))));
+    assert_matches!(receiver.receive().await, Err(Closed::Lost(_)));
 }
 
 #[tokio::test]

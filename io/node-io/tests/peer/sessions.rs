@@ -1,5 +1,7 @@
 //! Sessions over a transport whose frames travel apart from the handshake and the pings.
 
+use std::assert_matches;
+
 use node_io::peer::sessions::{Arrived, HELLO, Port, Sessions};
 use node_io::peer::{Predecessor, Stop};
 
@@ -43,7 +45,7 @@ fn open(now: Instant, from: &Peers, acceptor: &mut Sessions<Sent>) -> u64 {
     dialer.dial(now, id(2), &[0]);
     let (kind, number, hello) = dialer.port.messages.remove(0);
     let arrived = acceptor.handle_message(now, 0, (kind, number), &hello, &mut Vec::new());
-    assert!(matches!(arrived, Arrived::Hello(..)), "{arrived:?}");
+    assert_matches!(arrived, Arrived::Hello(..));
     acceptor.answer(now, number, Ok(()));
     number
 }

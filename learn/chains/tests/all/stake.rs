@@ -1,5 +1,7 @@
 //! The rules of Casper FFG, one by one, and its theorem on every small history.
 
+use std::assert_matches;
+
 use chains::stake::{
     self, Checkpoint, Config, Evidence, Link, Offence, Proposal, Signer, Vote, Voter,
 };
@@ -238,5 +240,5 @@ fn proposers_are_drawn_by_stake() {
         [0; 3],
     );
     (0..4_000).for_each(|slot| counts[usize::from(config.proposer(slot).unwrap())] += 1);
-    assert!(matches!(counts, [900..1_100, 0, _]), "{counts:?}");
+    assert_matches!(counts, [900..1_100, 0, _]);
 }

@@ -1,5 +1,7 @@
 //! Tests that each preset shows what its name says when replayed as an ordinary scenario.
 
+use std::assert_matches;
+
 use super::*;
 
 /// The play of a situation at its beginning, and when its last deed is done.
@@ -52,10 +54,7 @@ fn the_leader_dies_and_another_one_has_its_entries() {
     for name in ["the leader dies", "the same with Paxos"] {
         let play = watch(name, |_| {});
         assert!(told(&play, "loses power"));
-        assert!(matches!(
-            fates(&play)[..],
-            [Fate::Committed(..), Fate::Committed(..)]
-        ));
+        assert_matches!(fates(&play)[..], [Fate::Committed(..), Fate::Committed(..)]);
         assert!(is_one_log(&play) && play.ended.is_none());
     }
 }
@@ -70,10 +69,7 @@ fn two_leaders_are_two_leaders_and_one_of_them_commits() {
     assert!(both > 10, "{both}");
     assert!(told(&play, "both act as leader"));
     use Fate::{Committed, Lost};
-    assert!(matches!(
-        fates(&play)[..],
-        [Committed(..), Lost, Lost, Committed(..)]
-    ));
+    assert_matches!(fates(&play)[..], [Committed(..), Lost, Lost, Committed(..)]);
     assert!(is_one_log(&play));
 }
 

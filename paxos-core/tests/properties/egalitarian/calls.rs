@@ -1,5 +1,7 @@
 //! The rules that all state machines of the project share, and mistakes of a driver.
 
+use std::assert_matches;
+
 use paxos_core::ForeignTicket;
 use paxos_core::clocks::{BufferTooSmall, Canonical, DecodeError, Duration, Instant};
 use paxos_core::egalitarian::{
@@ -45,10 +47,7 @@ fn no_change_on_error() {
     assert_eq!(refusal(0, &with(2, 8)), InputError::OtherCapacities);
     assert_eq!(refusal(0, &with(7, 8)), InputError::OtherCluster);
     for len in (0..frame.len()).filter(|len| ![8 + 53, 8 + 2 * 53].contains(len)) {
-        assert!(matches!(
-            refusal(0, &frame[..len]),
-            InputError::Malformed(_)
-        ));
+        assert_matches!(refusal(0, &frame[..len]), InputError::Malformed(_));
     }
     let op = Op::write(3, 1);
     assert_eq!(node.propose(op), Err(ProposeError::NoSuchPart(op)));
@@ -236,7 +235,7 @@ fn a_journal_that_is_not_this_members_whole_journal_is_refused() {
         Some(InputError::OtherCapacities)
     );
     let torn = refusal((3, 4), own, &[full, &appended[..30], full]);
-    assert!(matches!(torn, Some(InputError::Malformed(_))));
+    assert_matches!(torn, Some(InputError::Malformed(_)));
 }
 
 #[test]

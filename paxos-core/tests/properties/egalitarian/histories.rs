@@ -1,5 +1,7 @@
 //! Histories that break simpler versions of the protocol. `x` and `y` conflict.
 
+use std::assert_matches;
+
 use paxos_core::egalitarian::{Instance, Outcome};
 
 use super::group::Group;
@@ -71,7 +73,7 @@ fn an_old_vote_does_not_look_newer_after_a_promise() {
     group.recover(C, x);
     group.recover(C, x);
     finish(&mut group, C, x, &[A]);
-    assert!(matches!(group.outcome(x), Some(Outcome::Dropped(_))));
+    assert_matches!(group.outcome(x), Some(Outcome::Dropped(_)));
     group.settle();
 }
 
@@ -285,7 +287,7 @@ fn a_dependency_beyond_the_window_is_recovered_once_the_window_reaches_it() {
         group.flush();
     }
     assert_eq!(group.value(x).unwrap().1[B], y.number);
-    assert!(matches!(group.outcome(x), Some(Outcome::Executed(_))));
+    assert_matches!(group.outcome(x), Some(Outcome::Executed(_)));
 }
 
 #[test]

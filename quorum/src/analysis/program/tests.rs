@@ -1,5 +1,6 @@
 //! The solver's guards against cycling and overflow, which small programs solve without.
 
+use core::assert_matches;
 use core::num::NonZeroU8;
 
 use super::*;
@@ -40,7 +41,7 @@ fn start_is_feasible_and_takes_the_first_of_equally_busy_members() {
         program.start(&mut basis).unwrap();
         let rows = basis.rows();
         assert!(rows.iter().all(|row| row.value >= 0));
-        assert!(matches!(rows[1].variable, Some(Variable::Load(0))));
+        assert_matches!(rows[1].variable, Some(Variable::Load(0)));
         assert_eq!(rows[4].value, 0, "member 4 has no slack either");
     });
 }
@@ -62,7 +63,7 @@ fn quorum_with_the_larger_gain_enters_and_none_without_a_gain() {
         let any = MemberSet::EMPTY;
         let entering = |read, write| program.improving_quorum(&[10; 62], (any, read), (any, write));
         assert!(entering(10, 10).is_none());
-        assert!(matches!(entering(8, 9), Some(Variable::Read(_))));
-        assert!(matches!(entering(9, 8), Some(Variable::Write(_))));
+        assert_matches!(entering(8, 9), Some(Variable::Read(_)));
+        assert_matches!(entering(9, 8), Some(Variable::Write(_)));
     });
 }

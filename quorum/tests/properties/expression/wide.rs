@@ -1,5 +1,6 @@
 //! More than 64 members, counted one by one.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
@@ -84,10 +85,7 @@ fn member_beyond_the_set_does_not_exist() {
 fn member_that_is_weighed_twice_is_refused() {
     let set = WideSet::<2>::first(70);
     let twice: Builder<9, 2> = Builder::wide().weigh_wide(2, &set).choose_wide(1, &set);
-    assert!(matches!(
-        twice.build(),
-        Err(ExpressionError::DuplicateMember(_))
-    ));
+    assert_matches!(twice.build(), Err(ExpressionError::DuplicateMember(_)));
 }
 
 #[test]

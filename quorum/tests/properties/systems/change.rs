@@ -1,5 +1,7 @@
 //! Reconfiguration from one quorum system to another.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use quorum::intersection::{IntersectionError, always_meet};
 use quorum::systems::{Change, change};
@@ -22,7 +24,7 @@ fn majorities_change_directly_or_by_a_joint_configuration() {
                 }
                 Ok(Change::Joint { rule, reason }) => {
                     assert!((old - new).len() + (new - old).len() > 1, "{old:?} {new:?}");
-                    assert!(matches!(reason, IntersectionError::Apart { .. }));
+                    assert_matches!(reason, IntersectionError::Apart { .. });
                     let joint = Joint::new(new, Some(old));
                     assert_eq!(rule.members(), joint.members());
                     assert!(all_sets(5).all(|set| rule.is_quorum(set) == joint.is_quorum(set)));

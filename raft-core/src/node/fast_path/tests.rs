@@ -2,6 +2,7 @@
 
 extern crate std;
 
+use std::assert_matches;
 use std::vec;
 use std::vec::Vec;
 
@@ -101,10 +102,7 @@ impl Group {
         while self.send_next(node_index) {}
         let node = &mut self.nodes[node_index];
         while let Some(committed) = node.poll_committed() {
-            assert!(matches!(
-                committed,
-                Committed::Command(_) | Committed::Snapshot(_)
-            ));
+            assert_matches!(committed, Committed::Command(_) | Committed::Snapshot(_));
         }
         while node.poll_read().is_some() {}
         while node.poll_event().is_some() {}

@@ -1,5 +1,7 @@
 //! What a node keeps and what it drops when its role or its members change.
 
+use core::assert_matches;
+
 use quorum::{Joint, MemberSet};
 
 use super::*;
@@ -43,7 +45,7 @@ fn candidate_drops_the_requests_and_the_timer_of_its_pre_vote() {
         removed_at: None,
     };
     assert_eq!(node.on_pre_vote_reply(PEER, &grant), None);
-    assert!(matches!(node.role, Role::Candidate(_)));
+    assert_matches!(node.role, Role::Candidate(_));
     assert_eq!(is_asking(node), (false, false));
 }
 

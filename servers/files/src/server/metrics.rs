@@ -418,5 +418,5 @@ fn metrics(node: &Node) -> String {
 fn the_status_shows_that_the_copies_of_the_metadata_differ() {
     assert_eq!(describe(&[], &[Alarm::ApplyStalled]), [""; 0]);
     let shown = describe(&[], &[Alarm::StatesDiffer]);
-    assert!(matches!(&shown[..], [text] if text.contains("metadata differ")));
+    std::assert_matches!(&shown[..], [text] if text.contains("metadata differ"));
 }

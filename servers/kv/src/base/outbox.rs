@@ -393,6 +393,8 @@ impl Outbox {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn sent(outbox: &Outbox) -> String {
@@ -403,7 +405,7 @@ mod tests {
             all.push(bytes[0]);
             Poll::Ready(Ok(1))
         });
-        assert!(matches!(done, Poll::Ready(Ok(()))));
+        assert_matches!(done, Poll::Ready(Ok(())));
         String::from_utf8(all).unwrap()
     }
 

@@ -1,5 +1,6 @@
 //! The cost of log entries and the count of memory, on a map without a server.
 
+use std::assert_matches;
 use std::fs;
 
 use kv::base::budget::{REPLY_DROPPED, STEPS_MAX};
@@ -280,7 +281,7 @@ fn replies_have_at_most_so_many_items() {
         "XGROUP CREATE s g 0; XREADGROUP GROUP g c COUNT 5001 STREAMS s s > >",
     );
     let claimed = apply(&mut store, "XAUTOCLAIM s g d 0 0 COUNT 999999");
-    assert!(matches!(claimed, Outcome::Claimed(claimed) if claimed.items.len() == 10_000));
+    assert_matches!(claimed, Outcome::Claimed(claimed) if claimed.items.len() == 10_000);
 }
 
 const WRITES: &str = "SET A v|SET A x^99 EX 9|APPEND A 1|SETRANGE A 30 x|INCRBYFLOAT A 0.5|GETDEL A|DEL A|\

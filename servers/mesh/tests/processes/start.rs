@@ -1,5 +1,6 @@
 //! Nodes that are started with the wrong directory, and nodes that are stopped.
 
+use std::assert_matches;
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -175,7 +176,7 @@ async fn the_handshake_of_release_2_is_refused() {
     let hello = crate::node::open(root.path(), 2).hello(None);
     let mut stream = TcpStream::connect(process.peers).await.unwrap();
     stream.write_all(&hello).await.unwrap();
-    assert!(matches!(stream.read(&mut [0]).await, Ok(0) | Err(_)));
+    assert_matches!(stream.read(&mut [0]).await, Ok(0) | Err(_));
     while !fs::read_to_string(&process.log)
         .unwrap()
         .contains("full stop")

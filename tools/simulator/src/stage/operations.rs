@@ -114,6 +114,8 @@ impl Stage {
 
 #[cfg(test)]
 mod tests {
+    use core::assert_matches;
+
     use super::*;
     use crate::stage::tests::SETTING;
     use crate::world::clients::Outcome;
@@ -153,7 +155,7 @@ mod tests {
         let number = stage.read((leader + 1) % 3).unwrap().unwrap();
         stage.advance(LONG).unwrap();
         let outcome = stage.asked(number).unwrap().outcome;
-        assert!(matches!(outcome, Outcome::Answered(answer) if answer.at == id.index));
+        assert_matches!(outcome, Outcome::Answered(answer) if answer.at == id.index);
     }
 
     #[test]

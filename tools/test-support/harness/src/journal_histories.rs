@@ -8,6 +8,7 @@ mod damage;
 mod step;
 mod warnings;
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -412,7 +413,7 @@ impl World {
         self.change(self.batches().split_off(index), dropped)?;
         self.undone.push(before);
         for position in self.positions.drain(..index) {
-            assert!(matches!(journal.read(position), Err(Error::Misuse(_))));
+            assert_matches!(journal.read(position), Err(Error::Misuse(_)));
             self.exposed = 0;
             self.counters.add("dropped");
         }

@@ -30,6 +30,8 @@ mod testing_your_state {
 
 mod changing_your_program {
     include!(concat!(env!("OUT_DIR"), "/changing-your-program.rs"));
+    use std::assert_matches;
+
     use raft_driver::server::Builder;
     use raft_driver::testing::{record, replay};
 
@@ -74,7 +76,7 @@ mod changing_your_program {
             expires,
         })
         .unwrap();
-        assert!(matches!(new, MapCommand::SetUntil { expires: 1, .. }));
+        assert_matches!(new, MapCommand::SetUntil { expires: 1, .. });
         assert!(convert::<(String, String)>(new).is_err());
     }
 

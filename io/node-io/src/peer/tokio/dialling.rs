@@ -115,6 +115,8 @@ async fn dial_one(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[tokio::test]
@@ -126,10 +128,7 @@ mod tests {
         let mut settings = Settings::new("127.0.0.1:1");
         settings.timeout /= 10;
         let all = handshake_failures(&identity, &settings, None, &[hanging, unused][..]).await;
-        assert!(matches!(
-            all.unwrap()[..],
-            [Closed::Silent, Closed::Lost(_)]
-        ));
+        assert_matches!(all.unwrap()[..], [Closed::Silent, Closed::Lost(_)]);
 
         let peers = Peers::new(identity, settings, History::default(), 1).unwrap();
         for remotes in [[hanging, unused], [unused, hanging]] {

@@ -1,5 +1,6 @@
 //! How an operator's claim and the answers at the old addresses decide a lineage.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 
 use node_io::peer::{Answer, Claim, Inquiry, Intent, Lineage, Objection, Peers, resume};
@@ -106,7 +107,7 @@ fn a_dry_run_objects_to_each_member_at_a_listed_address_that_the_new_cluster_wou
         let decided = decide(&proposal(2, "gone:1"), Some(intent), "new:1");
         let listed = ["host-1:1".to_owned()];
         let found = decided.check_vacant(claim, &listed, &mut Reachable(&[running]));
-        assert!(matches!(found, Ok(()) | Err(Objection::Running { .. })));
+        assert_matches!(found, Ok(()) | Err(Objection::Running { .. }));
         found.is_ok()
     };
     let learner = |cluster| {
@@ -310,9 +311,9 @@ fn a_forced_start_that_another_successor_has_refused_stays_refused() {
     let directory = &mut SimulatedDirectory::new();
     proposal(2, "host-1:1").store(directory).unwrap();
     let first = objection_at_start(directory, &replacing(OLD), &mut Reachable(&rival));
-    assert!(matches!(first, Some(Objection::Rival { .. })));
+    assert_matches!(first, Some(Objection::Rival { .. }));
     let stored = file::load(directory, "refused").unwrap().unwrap();
     assert!(stored.starts_with(b"rival the old cluster was replaced"));
     let later = objection_at_start(directory, &replacing(OLD), &mut Reachable(&[]));
-    assert!(matches!(later, Some(Objection::RefusedBefore(_))));
+    assert_matches!(later, Some(Objection::RefusedBefore(_)));
 }

@@ -3,6 +3,7 @@
 //! The old federation has cluster 1 at `host-1:1`, and cluster 5 at `host-5:1`. Cluster 2 is
 //! restored from cluster 1.
 
+use std::assert_matches;
 use std::slice;
 
 use node_io::ClusterId;
@@ -81,7 +82,7 @@ fn an_added_shard_is_stopped_only_by_a_successor_of_its_own_federation() {
 fn a_copy_cannot_begin_at_the_address_of_another_old_shard() {
     let claim = Claim::new(Some(Intent::Copy), ["host-5:1".into()]);
     let decided = restore().decide(&claim, &mut Reachable(&[]));
-    assert!(matches!(decided, Err(Objection::OriginalAddress { .. })));
+    assert_matches!(decided, Err(Objection::OriginalAddress { .. }));
 }
 
 #[test]
@@ -92,7 +93,7 @@ fn another_old_shard_prevents_the_first_start_and_a_promotion() {
         let beside = |peers| stored.decide(&claim, &mut Reachable(slice::from_ref(&peers)));
         // As it was backed up, and as it was recovered since.
         for old in [member(5, 5), shard(6, 5, OLD)] {
-            assert!(matches!(beside(old), Err(Objection::Running { .. })));
+            assert_matches!(beside(old), Err(Objection::Running { .. }));
         }
         assert!(beside(shard(6, 5, ClusterId::new(0xb))).is_ok());
     }

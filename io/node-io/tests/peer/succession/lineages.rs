@@ -1,5 +1,7 @@
 //! The limits of a lineage, and how it is inherited, shared and stored.
 
+use std::assert_matches;
+
 use harness::journal_histories::warnings;
 use node_io::ClusterId;
 use node_io::peer::{Closed, Lineage, Peers, Predecessor, Stop};
@@ -152,7 +154,7 @@ fn a_copy_displaces_a_node_only_during_its_bootstrap() {
     serving.end_bootstrap();
     Pair::connect(&copy, &wiped);
     Pair::connect(&copy, &serving);
-    assert!(matches!(wiped.stop(), Some(Stop::Displaced { .. })));
+    assert_matches!(wiped.stop(), Some(Stop::Displaced { .. }));
     assert_eq!(serving.stop(), None);
 }
 

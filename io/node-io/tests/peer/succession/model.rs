@@ -9,6 +9,7 @@
 
 mod nodes;
 
+use std::assert_matches;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 use node_io::peer::Intent;
@@ -401,8 +402,9 @@ fn the_rule_by_address_fails_the_model() {
         &[RIVAL_PREVENTS],
         &[PREDECESSOR_STOPS],
     ] {
-        assert!(
-            matches!(check(Rules::Release5, 2, checked), End::Caught(_)),
+        assert_matches!(
+            check(Rules::Release5, 2, checked),
+            End::Caught(_),
             "{checked:?}"
         );
     }
@@ -412,8 +414,9 @@ fn the_rule_by_address_fails_the_model() {
 #[test]
 fn the_model_reaches_the_limits_that_the_manual_states() {
     for checked in [&[RESUMED_GOES_ON], &[STRANGER_IS_HARMLESS]] {
-        assert!(
-            matches!(check(Rules::Shipping, 2, checked), End::Caught(_)),
+        assert_matches!(
+            check(Rules::Shipping, 2, checked),
+            End::Caught(_),
             "{checked:?}"
         );
     }

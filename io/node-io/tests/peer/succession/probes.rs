@@ -1,5 +1,6 @@
 //! Where a node probes, and probes and inquiries over TCP.
 
+use std::assert_matches;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
@@ -53,11 +54,11 @@ fn ask(security: Security, peers: &Peers, hang_ups: usize) -> Option<Answer> {
 fn an_inquiry_tells_a_node_from_an_earlier_release_and_from_an_empty_proxy() {
     let old = member(1, 2);
     let found = ask(Security::Loopback, &old, 0);
-    assert!(matches!(found, Some(Answer::Node(peer)) if peer.identity == identity(1, 2)));
+    assert_matches!(found, Some(Answer::Node(peer)) if peer.identity == identity(1, 2));
     assert_eq!((old.stop(), old.refusals()), (None, 0));
 
     let found = ask(Security::Loopback, &old, 1);
-    assert!(matches!(found, Some(Answer::Earlier(cluster)) if cluster.value() == 1));
+    assert_matches!(found, Some(Answer::Earlier(cluster)) if cluster.value() == 1);
     assert!(ask(Security::Loopback, &old, 2).is_none());
 }
 
@@ -72,14 +73,14 @@ fn an_earlier_release_that_stalls_after_the_probe_is_not_taken_for_absent() {
         scope.spawn(|| drop(listener.accept()));
         inquiry.ask(&[address])
     });
-    assert!(matches!(answers[..], [(_, Answer::Silent)]), "{answers:?}");
+    assert_matches!(answers[..], [(_, Answer::Silent)]);
 }
 
 #[test]
 fn an_inquiry_with_tls_tells_other_certificates_from_an_empty_proxy() {
     let ours = Authority::new("ours").security(9);
     let old = secured(2, Authority::new("theirs").security(2));
-    assert!(matches!(ask(ours.clone(), &old, 0), Some(Answer::Locked)));
+    assert_matches!(ask(ours.clone(), &old, 0), Some(Answer::Locked));
     assert!(ask(ours, &old, 3).is_none());
 }
 

@@ -335,6 +335,8 @@ fn show(key: &str, items: &[Item]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use crate::chaos::fault_test::verdict::{Verdict, check_history, history_of};
 
     #[test]
@@ -360,10 +362,7 @@ mod tests {
             };
             assert_eq!(verdict(right), Verdict::Linearizable, "{request}");
             for wrong in planted {
-                assert!(
-                    matches!(verdict(wrong), Verdict::Violation(_)),
-                    "{request}: {wrong}"
-                );
+                assert_matches!(verdict(wrong), Verdict::Violation(_), "{request}: {wrong}");
             }
         }
     }

@@ -316,6 +316,8 @@ fn expiry(command: &Command, call: u64) -> Option<Record> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::chaos::fault_test::verdict::{Verdict, check_history, history_of};
 
@@ -343,7 +345,7 @@ mod tests {
             check_history(&[object.history.clone(), again].concat())
         };
         assert_eq!(taken_at(60), Verdict::Linearizable);
-        assert!(matches!(taken_at(20), Verdict::Violation(_)));
+        assert_matches!(taken_at(20), Verdict::Violation(_));
     }
 
     #[test]

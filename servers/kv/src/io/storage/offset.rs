@@ -110,7 +110,7 @@ pub(crate) fn job(millis: i64) -> Job {
 fn the_file_keeps_its_format_and_only_a_newer_one_is_refused() {
     let mut disk = node_io::testing::SimulatedDirectory::new();
     assert_eq!(load(&mut disk).unwrap(), 0);
-    assert!(matches!(job(-7_200_000), Job::Store("clock", bytes) if bytes == b"-7200000"));
+    std::assert_matches!(job(-7_200_000), Job::Store("clock", bytes) if bytes == b"-7200000");
     file::store(&mut disk, "clock", b"-7200000").unwrap();
     assert_eq!(load(&mut disk).unwrap(), -7_200_000);
     disk.put(CLOCK, b"node-io clock 1\ndamaged");

@@ -195,6 +195,8 @@ impl Transfer {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const SOURCE: NodeId = NodeId::new(1);
@@ -212,7 +214,7 @@ mod tests {
         assert!(transfer.begin(SOURCE, offer(1)).is_none());
         assert!(transfer.begin(NodeId::new(2), offer(2)).is_none());
         let fetch = transfer.begin(SOURCE, offer(2));
-        assert!(matches!(fetch, Some((SOURCE, Body::Fetch(snapshot, 0))) if snapshot.size == 2));
+        assert_matches!(fetch, Some((SOURCE, Body::Fetch(snapshot, 0))) if snapshot.size == 2);
     }
 
     #[test]

@@ -200,6 +200,8 @@ async fn request_with_retries(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
@@ -241,9 +243,9 @@ mod tests {
     async fn an_uncertain_join_stays_uncertain_after_a_redirection() {
         let moved = format!("-MOVED 0 {}", member(&[]).await);
         let outcome = join(&[UNCERTAIN, &moved], Duration::ZERO).await;
-        assert!(matches!(outcome, Err(Denied::Unknown(_))), "{outcome:?}");
+        assert_matches!(outcome, Err(Denied::Unknown(_)));
         let outcome = join(&[&moved], Duration::ZERO).await;
-        assert!(matches!(outcome, Err(Denied::Refused(_))), "{outcome:?}");
+        assert_matches!(outcome, Err(Denied::Refused(_)));
     }
 
     #[tokio::test]

@@ -1,5 +1,7 @@
 //! The limits of the table of idempotency keys, and its stored form.
 
+use std::assert_matches;
+
 use super::*;
 
 fn insert(keys: &mut Keys, key: u8, until: u64, answer: &[u8]) {
@@ -46,15 +48,15 @@ fn a_full_table_refuses_new_keys_until_one_has_expired() {
         ..Keys::default()
     };
     for key in [1, 2] {
-        assert!(matches!(keys.look_up(&[key]), Seen::New));
+        assert_matches!(keys.look_up(&[key]), Seen::New);
         insert(&mut keys, key, 10 * u64::from(key), &[key]);
     }
     keys.expire(10);
-    assert!(matches!(keys.look_up(&[3]), Seen::NoRoom));
+    assert_matches!(keys.look_up(&[3]), Seen::NoRoom);
     assert_eq!(answer(&keys, 1), Some(&[1][..]));
 
     keys.expire(11);
-    assert!(matches!(keys.look_up(&[1]), Seen::New));
+    assert_matches!(keys.look_up(&[1]), Seen::New);
     assert_eq!(keys.keys_bytes, keys_bytes + 129);
     keys.keep_answer(0, b"the late answer of the expired key");
     assert_eq!(answer(&keys, 2), Some(&[2][..]));

@@ -1,5 +1,7 @@
 //! How groups share a link.
 
+use std::assert_matches;
+
 use super::*;
 
 const TO: NodeId = NodeId::new(2);
@@ -122,10 +124,10 @@ fn a_long_message_of_the_host_waits_in_the_queue() {
 #[test]
 fn a_packet_of_an_unknown_kind_or_with_half_a_header_is_dropped() {
     let mut packet = [32, 7, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 9];
-    assert!(matches!(
+    assert_matches!(
         Packet::read(&packet),
         Some((Some(7), Packet::Frame(2, [9])))
-    ));
+    );
     assert!((0..HEADER_BYTES).all(|len| Packet::read(&packet[..len]).is_none()));
     packet[0] = 34;
     assert!(Packet::read(&packet).is_none());

@@ -1,5 +1,7 @@
 //! How updates reach a host's copy of the catalog, and how its stream stays short.
 
+use std::assert_matches;
+
 use super::*;
 
 fn catalog(cluster: u64, version: u64) -> Catalog {
@@ -55,9 +57,9 @@ fn a_host_that_lacks_more_than_1024_commands_gets_the_whole_catalog() {
     store(&mut view, whole(7, 1));
     store(&mut view, commands(1, 1025));
     assert!(view.since(1026).is_none());
-    assert!(matches!(view.since(1025), Some(Update::Commands(1025, sent)) if sent.len() == 1));
-    assert!(matches!(view.since(2), Some(Update::Commands(2, sent)) if sent.len() == 1024));
-    assert!(matches!(view.since(1), Some(Update::Whole(sent)) if sent.version == 1026));
+    assert_matches!(view.since(1025), Some(Update::Commands(1025, sent)) if sent.len() == 1);
+    assert_matches!(view.since(2), Some(Update::Commands(2, sent)) if sent.len() == 1024);
+    assert_matches!(view.since(1), Some(Update::Whole(sent)) if sent.version == 1026);
 }
 
 #[test]
@@ -95,5 +97,5 @@ fn a_snapshot_of_the_catalog_supersedes_the_updates_in_the_feed() {
     let mut state = State(catalog(7, 2), Arc::clone(&feed));
     state.restore(catalog(7, 9)).unwrap();
     assert_eq!(state.freeze(), catalog(7, 9));
-    assert!(matches!(&lock(&feed)[..], [Update::Whole(fed)] if **fed == catalog(7, 9)));
+    assert_matches!(&lock(&feed)[..], [Update::Whole(fed)] if **fed == catalog(7, 9));
 }

@@ -36,7 +36,7 @@ fn a_lease_serves_reads_only_until_another_leader_can_write() {
 
             let read = async || Client::at(world, 1).ask("GET colour").await;
             // Only a lease can answer this read, so the scenario does use one.
-            assert!(matches!(read().await, Answer::Reply(value) if value == "old"));
+            std::assert_matches!(read().await, Answer::Reply(value) if value == "old");
 
             let leads = |id: &u64| world.host(*id).look(|engine| engine.leads()) == Some(true);
             let successor = loop {

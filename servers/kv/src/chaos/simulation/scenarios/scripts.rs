@@ -42,6 +42,6 @@ fn a_script_that_has_listed_a_lost_key_takes_no_effect() {
         let shared = Rc::clone(world);
         spawn_local(async move { Client::at(&shared, 1).insist("SET job:1 x").await });
         let answer = Client::at(world, 1).send(&["EVAL", COUNT, "0"]).await;
-        assert!(matches!(answer, Answer::Reply(_)));
+        std::assert_matches!(answer, Answer::Reply(_));
     });
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use clocks::Instant;
 use raft_core::{Committed, Config, Incarnation, Raft};
 
@@ -89,7 +91,7 @@ fn fulfil(rig: &mut Rig, task: &mut Task) {
         rig.persist();
 
         // The entries are committed but not applied, so the request must still wait.
-        assert!(matches!(rig.step(task), Step::Wait));
+        assert_matches!(rig.step(task), Step::Wait);
         rig.apply();
     }
     panic!("never done");

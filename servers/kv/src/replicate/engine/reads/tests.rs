@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
@@ -113,7 +114,7 @@ impl Rig {
             all.extend_from_slice(bytes);
             Poll::Ready(Ok(bytes.len()))
         });
-        assert!(matches!(done, Poll::Ready(Ok(()))));
+        assert_matches!(done, Poll::Ready(Ok(())));
         let text = String::from_utf8(all).unwrap();
         let is_length = |line: &&str| line.starts_with('$') && *line != "$-1";
         let lines = text.lines().filter(|line| !is_length(line));
