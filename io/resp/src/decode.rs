@@ -327,7 +327,7 @@ impl Decoder {
             return Ok(None);
         };
         let line = buffer.get(..end).unwrap_or_default();
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = line.trim_suffix(b"\r");
         self.forget_spans();
         self.unquoted.clear();
         self.split_words(line)?;

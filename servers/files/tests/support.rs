@@ -125,7 +125,7 @@ pub(crate) async fn send(address: SocketAddr, text: &str) -> Result<TcpStream> {
 pub(crate) async fn response(mut stream: TcpStream) -> String {
     let mut bytes = Vec::new();
     let _ = stream.read_to_end(&mut bytes).await;
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8_lossy_owned(bytes)
 }
 
 pub(crate) async fn monitor(server: &Server, path: &str) -> Result<String> {

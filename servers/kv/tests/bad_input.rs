@@ -171,7 +171,7 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
     let group = u64::from_str_radix(&group, 16).unwrap();
     let own_part = Hello::encode("127.0.0.1:2", false);
     let told = |hello: &[u8], more: &[u8]| {
-        String::from_utf8_lossy(&tell_peer_port(&node, &[hello, more].concat())).into_owned()
+        String::from_utf8_lossy_owned(tell_peer_port(&node, &[hello, more].concat()))
     };
     for (group, nodes, expected) in [
         (group ^ 1, (9, 1), "it belongs to another cluster"),

@@ -90,10 +90,7 @@ fn count_lost_jobs(options: &str) -> (bool, String) {
     script.args(["--linger", "0"]);
     let output = script.args(options.split(' ')).output().unwrap();
     let said = [output.stdout, output.stderr].concat();
-    (
-        output.status.success(),
-        String::from_utf8_lossy(&said).into_owned(),
-    )
+    (output.status.success(), String::from_utf8_lossy_owned(said))
 }
 
 /// Only the stock transport of Celery may lose a job: the one that it pops during an election.

@@ -105,7 +105,7 @@ fn a_demoted_node_stays_a_learner_until_it_is_promoted(protocol: &str) {
     let table = || {
         let member = nodes[leading].client.to_string();
         let output = run(&["status", "--member", &member]);
-        String::from_utf8_lossy(&output.stdout).into_owned()
+        String::from_utf8_lossy_owned(output.stdout)
     };
     assert!(!table().contains("learner"));
     for _ in 0..2 {

@@ -19,7 +19,7 @@ fn tell(address: SocketAddr, bytes: &[u8]) -> Option<String> {
     let _ = stream.write_all(bytes);
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer);
-    Some(String::from_utf8_lossy(&answer).into_owned())
+    Some(String::from_utf8_lossy_owned(answer))
 }
 
 fn ask(address: SocketAddr, method: &str, path: &str) -> Option<String> {

@@ -212,7 +212,7 @@ fn tell(address: SocketAddr, bytes: &[u8]) -> String {
     stream.write_all(bytes).unwrap();
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).unwrap();
-    String::from_utf8_lossy(&answer).into_owned()
+    String::from_utf8_lossy_owned(answer)
 }
 
 #[slow]

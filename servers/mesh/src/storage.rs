@@ -93,7 +93,7 @@ impl Contents {
         }
 
         // A batch must end with a complete frame.
-        frames.is_empty().then_some(()).ok_or(Damaged)
+        frames.is_empty().ok_or(Damaged)
     }
 
     fn replay_note(&mut self, note: Note<'_>) {

@@ -221,7 +221,7 @@ fn watch(command: &mut Command, limit: Duration) -> Result<(bool, String)> {
     let path = scratch.path().join("output");
     let file = fs::File::create(&path)?;
     let code = tools::guarded(command.stdout(file.try_clone()?).stderr(file), limit);
-    let output = String::from_utf8_lossy(&fs::read(path)?).into_owned();
+    let output = String::from_utf8_lossy_owned(fs::read(path)?);
     Ok(match code {
         Ok(code) => (code == Some(0), output),
         Err(error) => (false, format!("{output}\n{error:#}\n")),

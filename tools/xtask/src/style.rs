@@ -219,7 +219,7 @@ fn banned_words_in(file: &File, findings: &mut Vec<String>) {
 
 /// The path without extension of a module declared in a file: `a/lib.rs` and `b` give `a/b`, `a/c.rs` gives `a/c/b`.
 pub(crate) fn module_path(file: &str, module: &str) -> String {
-    let stem = file.strip_suffix(".rs").unwrap_or(file);
+    let stem = file.trim_suffix(".rs");
     let directory = stem
         .strip_suffix("/lib")
         .or_else(|| stem.strip_suffix("/main"))

@@ -169,7 +169,7 @@ pub(crate) fn capture(command: &mut Command) -> Result<(bool, String)> {
     let mut output = Vec::new();
     reader.read_to_end(&mut output)?;
     let success = child.wait()?.success();
-    Ok((success, String::from_utf8_lossy(&output).into_owned()))
+    Ok((success, String::from_utf8_lossy_owned(output)))
 }
 
 /// The output of a command that must succeed. Otherwise the error has it after `failure`.
@@ -185,7 +185,7 @@ pub(crate) fn passed_tests(cargo: &mut Command) -> Result<Vec<String>> {
     if !success {
         bail!("{}\n`{}` failed", shortened(&output), line(cargo));
     }
-    let name = |line: &str| Some(line.strip_prefix("test ")?.strip_suffix(" ... ok")?.into());
+    let name = |line: &str| Some(line.strip_circumfix("test ", " ... ok")?.into());
     Ok(output.lines().filter_map(name).collect())
 }
 

@@ -118,7 +118,7 @@ pub(crate) fn crate_name(folder: &str) -> &str {
 
 /// The name by which the manual calls this package. That is also the name of its program.
 pub(crate) fn without_prefix(package: &str) -> &str {
-    package.strip_prefix(PREFIX).unwrap_or(package)
+    package.trim_prefix(PREFIX)
 }
 
 /// The name of the package of the library in this folder.

@@ -96,7 +96,7 @@ pub(super) fn to_store(headers: &HeaderMap) -> S3Result<Headers> {
     let mut content_bytes = 0;
     for name in headers.keys().map(HeaderName::as_str) {
         let value = text(headers, name).unwrap_or_default();
-        let name = name.strip_prefix(HIDDEN).unwrap_or(name);
+        let name = name.trim_prefix(HIDDEN);
         match name.strip_prefix("x-amz-meta-") {
             Some(key) => user_bytes += key.len() + value.len(),
             None if CONTENT.contains(&name) => content_bytes += value.len(),

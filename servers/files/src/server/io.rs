@@ -138,7 +138,6 @@ impl Io {
             let why =
                 "first upgrade every server that holds the names, or drain those that are lost";
             return (raft.status().common_version >= version)
-                .then_some(())
                 .ok_or_else(|| Error::Refused(why.into()));
         };
         reached

@@ -57,7 +57,7 @@ impl Kind {
             Self::Hash => answer == ":1" || answer == ":0",
             Self::Stream => answer == "1-1" || answer.contains("is equal or smaller"),
         };
-        is_acknowledged.then_some(()).ok_or(answer)
+        is_acknowledged.ok_or(answer)
     }
 
     /// The request that reads the key, and the answer that it must get.

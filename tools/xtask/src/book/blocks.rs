@@ -99,7 +99,7 @@ fn execute(context: &Context, script: &Script, variables: &[(&str, &Path)]) -> R
     let kill = format!("kill -KILL -- -{}", child.id());
     tools::succeeds(Command::new("bash").args(["-c", &kill]));
 
-    let log = String::from_utf8_lossy(&fs::read(home.join("log"))?).into_owned();
+    let log = String::from_utf8_lossy_owned(fs::read(home.join("log"))?);
     if context.verbose {
         println!("{log}");
     }

@@ -99,7 +99,7 @@ pub(super) fn blocks(page: &str) -> Vec<Block<'_>> {
         let mut code = String::new();
         for (_, text) in lines.by_ref().take_while(|it| !is_fence(it)) {
             let has_prompt = language == "console" && !code.ends_with("\\\n");
-            let text = text.strip_prefix(indent).unwrap_or(text);
+            let text = text.trim_prefix(indent);
             if let Some(text) = text.strip_prefix(if has_prompt { "$ " } else { "" }) {
                 code.extend([text, "\n"]);
             }

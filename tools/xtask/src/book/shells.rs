@@ -137,7 +137,7 @@ impl Reader {
         if rest.starts_with('=') && !rest.starts_with("= ") {
             return Err("zsh takes `=word` as the path of a program; quote the word");
         }
-        let (name, after) = split_name(rest.strip_prefix("for ").unwrap_or(rest));
+        let (name, after) = split_name(rest.trim_prefix("for "));
         let is_assigned = after.starts_with('=') || rest.starts_with("for ");
         if is_assigned && SPECIAL_NAMES.split(' ').any(|it| it == name) {
             return Err("that variable is special in zsh; choose another name");
@@ -162,7 +162,7 @@ impl Reader {
             self.open.push('(');
             return Ok(command);
         }
-        let (name, after) = split_name(text.strip_prefix('{').unwrap_or(text));
+        let (name, after) = split_name(text.trim_prefix('{'));
         if self.lists.contains(name) && self.open.last() != Some(&'"') {
             return Err("zsh does not split a variable into words; write a function");
         }
@@ -173,7 +173,7 @@ impl Reader {
             return Ok(text.split_once('}').unwrap_or_default().1);
         }
         if name.is_empty() {
-            return Ok(text.strip_prefix(['?', '!', '*', '#', '$']).unwrap_or(text));
+            return Ok(text.trim_prefix(['?', '!', '*', '#', '$']));
         }
         match after.strip_prefix(':') {
             Some(after) if after.starts_with(|it| MODIFIERS.contains(it)) => {

@@ -124,7 +124,7 @@ impl Site<'_> {
 /// The count and the history in each complete line that shows a state.
 fn states(log: &str) -> impl Iterator<Item = (u32, &str)> {
     log.split_inclusive('\n').filter_map(|line| {
-        let line = line.strip_prefix("count ")?.strip_suffix('\n')?;
+        let line = line.strip_circumfix("count ", '\n')?;
         let (count, history) = line.split_once(", history ")?;
         Some((count.parse().ok()?, history))
     })

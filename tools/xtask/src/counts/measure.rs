@@ -142,7 +142,7 @@ impl Subject {
     pub(super) fn measure(&mut self, request: &Exchange) -> Result<Cost> {
         (0..=WINDOWS).try_for_each(|_| self.exchange(request))?;
         let read = |name: &str| fs::read(self.scratch.path().join(name)).context(name.to_owned());
-        let trace = String::from_utf8_lossy(&read("trace")?).into_owned();
+        let trace = String::from_utf8_lossy_owned(read("trace")?);
         // Dump N ends at the Nth mark, as does part N of the trace. The last part has no end.
         let parts: Vec<_> = (1..).zip(trace.split("sys_getppid")).collect();
         ensure!(parts.len() > WINDOWS + 1, "clock.c has missed requests");

@@ -32,7 +32,7 @@ pub(super) fn watch(fuzzer: &mut Command, mut log: impl Write) -> Result<()> {
 
     let mut advice = None;
     let copied: io::Result<()> = output.split(b'\n').try_for_each(|line| {
-        let line = String::from_utf8_lossy(&line?).into_owned();
+        let line = String::from_utf8_lossy_owned(line?);
         if let Some(found) = replay_advice(&line) {
             advice = Some(found);
         }

@@ -193,7 +193,7 @@ fn short(program: &std::path::Path) -> String {
 fn failing(output: &str) -> String {
     let failed = output
         .lines()
-        .find_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"));
+        .find_map(|line| line.strip_circumfix("test ", " ... FAILED"));
     failed.unwrap_or("abort").to_owned()
 }
 
@@ -240,7 +240,7 @@ fn run(command: &mut Command, limit: Duration) -> Result<Ended> {
     let reader = std::thread::spawn(move || {
         let mut bytes = Vec::new();
         let _ = pipe.read_to_end(&mut bytes);
-        String::from_utf8_lossy(&bytes).into_owned()
+        String::from_utf8_lossy_owned(bytes)
     });
     let status = loop {
         if let Some(status) = child.try_wait()? {

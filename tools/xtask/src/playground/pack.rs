@@ -59,7 +59,7 @@ fn import_map(directory: &Path) -> Result<serde_json::Value> {
 }
 
 fn between<'a>(line: &'a str, (start, end): (&str, &str)) -> Option<&'a str> {
-    line.strip_prefix(start)?.strip_suffix(end)
+    line.strip_circumfix(start, end)
 }
 
 /// A file's bytes, compressed to about a third if a compressor is installed.

@@ -98,7 +98,7 @@ fn rows(page: &str, heading: &str) -> Vec<Vec<String>> {
         .lines()
         .skip_while(|line| line.strip_prefix("## ") != Some(heading));
     let lines = lines.skip(1).take_while(|line| !line.starts_with("## "));
-    let rows = lines.filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |"));
+    let rows = lines.filter_map(|line| line.strip_circumfix("| ", " |"));
     rows.skip(1)
         .map(|row| row.split(" | ").map(str::to_owned).collect())
         .collect()

@@ -104,7 +104,7 @@ impl Input {
         self.files.push(name);
 
         // A final newline ends the last line, and does not begin an empty one.
-        let text = text.strip_suffix(b"\n").unwrap_or(text);
+        let text = text.trim_suffix(b"\n");
         if text.is_empty() {
             return;
         }

@@ -80,7 +80,7 @@ impl Store for JournalStore {
             Some(journal) => journal.append(&record).is_ok(),
             None => self.create(&record).is_ok(),
         };
-        stored.then_some(()).ok_or(Failed)
+        stored.ok_or(Failed)
     }
 
     fn save(&mut self, name: &Snapshot, bytes: &[u8]) -> Result<(), Failed> {

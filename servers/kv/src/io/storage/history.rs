@@ -117,7 +117,7 @@ pub fn unpin(directory: &mut dyn Directory) -> Result<(), Error> {
 /// The file is damaged, or the disk has failed.
 pub fn pinned(directory: &mut dyn Directory) -> Result<Option<String>, Error> {
     let address = file::load(directory, PINNED)?;
-    Ok(address.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    Ok(address.map(String::from_utf8_lossy_owned))
 }
 
 /// Whether a file belongs to the node's current group, so that a node of a new group must not
@@ -130,7 +130,7 @@ pub(super) fn is_own(name: &str) -> bool {
 
 /// A file's name without the suffix of a temporary file.
 pub(super) fn stem(name: &str) -> &str {
-    name.strip_suffix(".tmp").unwrap_or(name)
+    name.trim_suffix(".tmp")
 }
 
 #[cfg(test)]

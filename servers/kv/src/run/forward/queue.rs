@@ -345,7 +345,7 @@ impl Queue {
         // expects none before its timeout.
         let reply = match reply {
             b"*-1\r\n" | b"_\r\n" if self.is_pop_abandoned && request.kind == Kind::Pop => &[],
-            _ => reply.strip_prefix(request.wrapping).unwrap_or(reply),
+            _ => reply.trim_prefix(request.wrapping),
         };
         reply_to.fill(|encoder| encoder.encoded(reply));
     }

@@ -12,7 +12,7 @@ const ONE: u128 = 10_u128.pow(DECIMALS_MAX as u32);
 
 /// Parses an integer as strictly as Redis: no plus sign, no leading zeros, no spaces.
 pub fn integer(text: &[u8]) -> Option<i64> {
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
+    let digits = text.trim_prefix(b"-");
     let is_canonical = match digits {
         // Redis refuses `-0`.
         [b'0'] => text.len() == 1,

@@ -36,7 +36,7 @@ pub(super) fn load(input: &mut Input<'_>, mut add: impl FnMut(Member)) -> Result
     for _ in 0..len {
         add(input.item(|rest| <&[u8]>::take(rest).map(Member::from))?);
     }
-    (len > 0).then_some(()).ok_or(DecodeError::Length)
+    (len > 0).ok_or(DecodeError::Length)
 }
 
 /// Emits `command key member...` for all members, in batches of about [`BATCH_BYTES_MAX`] bytes.

@@ -193,7 +193,7 @@ impl Program for Store {
         let metrics = monitor(node, "/metrics")?;
         let voters = metrics
             .lines()
-            .filter_map(|it| it.strip_prefix("files_server_votes")?.strip_suffix(" 1"));
+            .filter_map(|it| it.strip_circumfix("files_server_votes", " 1"));
         Ok(voters.map(String::from).collect())
     }
 

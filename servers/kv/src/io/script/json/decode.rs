@@ -165,9 +165,7 @@ impl Parser<'_> {
 
     /// Consumes `byte`, or fails with an error that names `what` as the expected token.
     fn require(&mut self, byte: u8, what: &str) -> Result<()> {
-        self.take(byte)
-            .then_some(())
-            .ok_or_else(|| self.expected(what))
+        self.take(byte).ok_or_else(|| self.expected(what))
     }
 
     /// A syntax error at the current position, in the wording of `cjson`.

@@ -46,7 +46,7 @@ impl From<DecodeError> for Refusal {
 
 /// Refuses the operation with the error text `otherwise`, unless `condition` holds.
 fn require(condition: bool, otherwise: &str) -> Result<(), Refusal> {
-    condition.then_some(()).ok_or_else(|| otherwise.into())
+    condition.ok_or_else(|| otherwise.into())
 }
 
 impl Store {

@@ -68,7 +68,7 @@ enum By {
 
 /// Fails with the message `error` if `is_wrong` holds.
 pub(super) fn refuse_if(is_wrong: bool, error: &'static str) -> Checked<()> {
-    (!is_wrong).then_some(()).ok_or(CommandError::Other(error))
+    (!is_wrong).ok_or(CommandError::Other(error))
 }
 
 pub(super) fn float(word: &[u8]) -> Checked<Score> {
