@@ -2,11 +2,14 @@
 
 use std::assert_matches;
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::Path;
 use std::sync::{Arc, Mutex, RwLock, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use harness::certificates::Authority;
+use node_io::{ClusterId, Identity, NodeId, peer};
 use raft_driver::server::host::{Builder, Host, Placement};
 use raft_driver::server::{self, Alarm, Context, Error, InMemory, Settings, SmallGroups, Waiting};
 
@@ -357,6 +360,43 @@ fn a_majority_of_emptied_hosts_beside_an_old_one_is_told_that_it_still_runs() {
         "is still running",
     );
     assert_eq!(old.status().stop, None);
+}
+
+/// Dials host 1 as host 3 of release 8, whose cluster knows that id at another address. Returns the
+/// answer.
+fn dial_as_release_8(address: &str) -> String {
+    let mut identity = Identity::new("hosts-test", NodeId::new(3)).unwrap();
+    identity.cluster = Some(ClusterId::new(7));
+    let history = peer::History::parse("own 1\nnode 1 5 5 elsewhere:1").unwrap();
+    let old = peer::Peers::new(identity, peer::Settings::new("old:1"), history, 1).unwrap();
+    let mut dialer = peer::Dialer::new(&old, Some(NodeId::new(1)));
+    let connection = dialer.connect(Instant::now(), address.parse().unwrap(), &[]);
+    // A greeting ends with the number of its release.
+    let mut hello = connection.poll_output().to_vec();
+    hello.splice(hello.len() - 2.., 8_u16.to_le_bytes());
+
+    let (mut stream, mut answer) = (TcpStream::connect(address).unwrap(), Vec::new());
+    stream.write_all(&hello).unwrap();
+    stream.read_to_end(&mut answer).unwrap();
+    String::from_utf8_lossy(&answer).into_owned()
+}
+
+#[slow]
+#[test]
+fn hosts_for_a_restore_form_no_cluster_beside_one_of_release_8_that_dials_them() {
+    let (root, all) = (tempfile::tempdir().unwrap(), addresses(4));
+    let start = |id, listed| {
+        let builder = builder(root.path(), id).intent(server::Intent::Successor);
+        builder.for_restore().bootstrap(listed).unwrap()
+    };
+    let dialled = start(1, &all[..2]);
+    assert_says(dial_as_release_8(&all[0].1), "full stop");
+    let _second = start(2, &all[..2]);
+
+    // These two start later, and nothing dials them.
+    let [control, _fourth] = [3, 4].map(|id| start(id, &all[2..]));
+    wait_for(|| control.status().is_ready().then_some(()));
+    assert_eq!(dialled.status().cluster, None);
 }
 
 #[slow]

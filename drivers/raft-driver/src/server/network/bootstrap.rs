@@ -27,9 +27,13 @@ pub(super) type RunningCluster = Arc<OnceLock<(NodeId, ClusterId)>>;
 
 /// Sets `running_cluster` if a peer's handshake remembers this node's id at its address `announce`.
 /// A node with empty storage must then not create a second cluster.
+///
+/// An outdated member of a cluster counts with any address. It is refused, so its frames cannot
+/// show that it knows this node.
 pub(super) fn note_hello(running_cluster: &RunningCluster, announce: &str, peer: &Greeting) {
-    if let (Some(cluster), Some(seen)) = (peer.identity.cluster, &peer.remembers)
-        && seen.address == announce
+    let remembered = peer.remembers.as_ref().map(|seen| seen.address.as_str());
+    if let Some(cluster) = peer.identity.cluster
+        && (remembered == Some(announce) || peer.is_outdated())
     {
         running_cluster.get_or_init(|| (peer.node(), cluster));
     }

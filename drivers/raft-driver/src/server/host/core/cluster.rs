@@ -207,8 +207,14 @@ impl Core {
         }
     }
 
-    /// Records that a running cluster dials this host's address, perhaps for another id. The host
-    /// then creates no cluster, unless it is to restore one.
+    /// Records that a running cluster has this host as a member, so that the host creates none. The
+    /// heartbeats show that too, but those of an outdated host never arrive.
+    pub(crate) const fn note_known(&mut self) {
+        self.peers.has_heard_cluster = true;
+    }
+
+    /// Records that a running cluster dials this host's address for another id. The host then
+    /// creates no cluster, unless it is to restore one.
     pub(crate) fn note_dialled(&mut self) {
         self.peers.has_heard_cluster |= !self.setup.is_for_restore;
     }
