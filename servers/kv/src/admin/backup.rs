@@ -72,7 +72,7 @@ pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Re
 
 /// Fails if the group of `leader` is a shard that lacks some slots.
 async fn check_all_slots(leader: &mut Connection) -> anyhow::Result<()> {
-    let status = shard_status(leader).await?;
+    let status: Status = leader.ask(&["SHARD", "STATUS"]).await?.parse()?;
     let owned = status.slots.len();
     ensure!(
         status.identity.is_none() || owned == usize::from(SLOTS),
@@ -82,13 +82,11 @@ async fn check_all_slots(leader: &mut Connection) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether the node's group is one shard of a cluster.
+/// Whether the node's group is one shard of a cluster. A node that is catching up answers with an
+/// error, which counts as no.
 async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
-    Ok(shard_status(node).await?.identity.is_some())
-}
-
-async fn shard_status(node: &mut Connection) -> anyhow::Result<Status> {
-    node.ask(&["SHARD", "STATUS"]).await?.parse()
+    let status = node.ask(&["SHARD", "STATUS"]).await?.parse();
+    Ok(status.is_ok_and(|status: Status| status.identity.is_some()))
 }
 
 /// Downloads a snapshot from `leader` into the file `path`, and returns a summary line. The leader
