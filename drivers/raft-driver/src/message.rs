@@ -18,16 +18,16 @@
 //! 7  group 8  term 4  start 4  count 4  command
 //!                                     Asks this group's leader in this term to propose a command.
 //! 8  group 8  reason 1                The leader refuses admission.
-//! 11                                  See `server/replica/peers.rs`.
+//! 11                                  See `server/replica/summaries.rs`.
 //! 12, 13                              See `runner/versions.rs` and `runner/repeats.rs`.
 //! 9, 10, 14, 15                       See `runner/membership.rs`, `runner/superseded.rs`,
-//!                                     `runner/freshness.rs` and `book.rs`.
+//!                                     `runner/freshness.rs` and `server/network/book.rs`.
 //! ```
 //!
 //! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
 //! that made it: see `admission.rs`. *Start* and *count* form the sequence number of a forwarded
 //! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added. Further
-//! bytes are ignored, and servers add some to 2 and 5: see `server/replica/first_state.rs`.
+//! bytes are ignored, and servers add some to 2 and 5: see `replica/start/first_state.rs`.
 
 use heapless::VecView;
 use quorum::NodeId;
