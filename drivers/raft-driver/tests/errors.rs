@@ -63,7 +63,7 @@ fn the_error_of_a_call_says_whether_it_may_be_repeated() {
         ),
         (
             Error::Refused(Refusal::TooManyMembers),
-            "40 members, and only 7",
+            "at most 40 members; remove one",
         ),
         (Error::Refused(Refusal::LastVoter), "no other voter"),
         (Error::Refused(Refusal::NoQuorum), "does not answer"),

@@ -70,20 +70,17 @@ fn a_recovery_inherits_only_from_a_successor_that_is_its_predecessor_or_its_firs
         ("cluster 1\naddress old:1\nas copy", false),
         ("cluster 3\nas successor", false),
     ] {
-        // A decided lineage is stored as it is.
-        for (lines, inherits) in [("address old:1", inherits), ("as successor", false)] {
-            let mut directory = SimulatedDirectory::new();
-            parse(&format!("{earlier}\nreplaces 9"))
-                .store(&mut directory)
-                .unwrap();
-            with(lines).store(&mut directory).unwrap();
-            let stored = Lineage::load(&mut directory).unwrap().unwrap();
-            assert_eq!(
-                stored.ancestors().contains(&ClusterId::new(9)),
-                inherits,
-                "{earlier}"
-            );
-        }
+        let mut directory = SimulatedDirectory::new();
+        parse(&format!("{earlier}\nreplaces 9"))
+            .store(&mut directory)
+            .unwrap();
+        let mut recovery = with("address old:1");
+        recovery.inherit(&mut directory);
+        assert_eq!(
+            recovery.ancestors().contains(&ClusterId::new(9)),
+            inherits,
+            "{earlier}"
+        );
     }
 }
 
