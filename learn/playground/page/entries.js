@@ -38,6 +38,7 @@ function attempt(use) {
  */
 export function arrive() {
   id = history.state?.id ?? newId();
+  // The entries of release 9 hold a string, which has no id.
   return { link: history.state?.id && history.state.link, view: attempt(() => JSON.parse(sessionStorage.getItem(id))) };
 }
 

@@ -62,7 +62,9 @@ function start() {
   turn(entry);
   addEventListener('popstate', () => {
     keepView(view());
-    turn(arrive());
+    // The other page shows no run, so arriving there must not change it unseen.
+    const entry = arrive();
+    turn(location.hash === '#' + RINGS ? {} : entry);
   });
   // A phone may discard a hidden tab without another event.
   for (const name of ['pagehide', 'visibilitychange']) addEventListener(name, () => keepView(view()));

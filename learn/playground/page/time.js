@@ -56,9 +56,11 @@ export function begin(line, seen = {}) {
 /* Begins another run in a new entry of the browser's history, so that Back returns to this one. */
 export function replace(line, origin) {
   keepView(view());
-  const isBegun = begin(line, { origin });
-  if (isBegun) pushEntry(link);
-  return isBegun;
+  if (!begin(line, { origin })) return false;
+  pushEntry(link);
+  // A duplicate of the tab gets only what is stored already.
+  keepView(view());
+  return true;
 }
 /* What lies ahead, played to its end once, and back again. */
 function look() {
@@ -84,10 +86,10 @@ export function seek(ticks) {
   run(false);
   wanted = ticks;
 }
-/* What is done now takes the place of all that was to come. If actions are lost so, Back returns to them. */
+/* What is done now takes the place of all that was to come. If that was known, Back returns to it. */
 export function act(deed) {
   dismiss();
-  const former = view(), isReplacing = state.later > 0;
+  const former = view(), isReplacing = state.later > 0 || state.now < end;
   if (!order('do ' + deed)) {
     show();
     return revealNotice();
@@ -99,6 +101,7 @@ export function act(deed) {
     pushEntry(link);
   } else replaceEntry(link);
   [ahead, origin, notice] = [null, null, ''];
+  keepView(view());
   show();
 }
 export function next() {

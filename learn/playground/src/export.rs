@@ -9,7 +9,7 @@ use crate::Play;
 use crate::action::Deed;
 use crate::film::{EXPORTED, NO_WRITE, WRITES, checksum};
 use crate::link;
-use crate::play::Fate;
+use crate::play::{FIRST_TICK, Fate};
 use crate::scenario::{Kind, Story};
 
 /// A trace, and a sentence for each thing that it lacks.
@@ -69,7 +69,8 @@ impl Play {
     fn omissions(&self, cut: &Cut<'_>) -> impl Iterator<Item = &'static str> {
         let (deeds, wishes) = (cut.deeds.iter(), self.wishes.iter());
         let wishes = wishes.filter(|wish| wish.at <= cut.end);
-        let is_late_bug = |(at, deed): &(u64, Deed)| *at > 0 && matches!(deed, Deed::Break(_));
+        let is_late_bug =
+            |(at, deed): &(u64, Deed)| *at > FIRST_TICK && matches!(deed, Deed::Break(_));
         let omissions = [
             (
                 deeds.clone().any(is_late_bug),

@@ -213,6 +213,7 @@ impl Play {
                 ),
             };
             self.say(words);
+            self.follow(Goal::Answer(self.wishes.len()));
         }
         self.wish(
             client,
@@ -244,6 +245,7 @@ impl Play {
             None => format!("Node {} does not answer: {}.", node + 1, self.excuse(node)),
         };
         self.say(words);
+        self.follow(Goal::Answer(self.wishes.len()));
         let fate = number.map_or(Fate::Refused, Fate::Asked);
         self.wish(Client::Single, String::new(), Some(node), fate);
         self.note(asked);

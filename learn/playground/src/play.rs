@@ -10,6 +10,8 @@ use crate::scenario::{DEEDS_MAX, Kind, Story};
 
 /// A play ends after ten minutes, because a world of the simulator ends after a million steps.
 pub(crate) const TICKS_MAX: u64 = 6_000_000;
+/// When an action at the start takes place, so that a visitor can go back to a moment before it.
+pub(crate) const FIRST_TICK: u64 = 1;
 /// The interval between the writes of steady clients, in ticks.
 const STEADY: u64 = 2_000;
 /// Some event is certain to occur within this many ticks.
@@ -158,11 +160,10 @@ impl Play {
     /// Adds an action to the story now, in place of all later ones.
     ///
     /// Only [`go_to`](Play::go_to) performs actions, so a replay and a link cannot give another run
-    /// than live play. An action at the start takes place one tick later, so that a visitor can go
-    /// back to a moment before it.
+    /// than live play.
     pub(crate) fn act(&mut self, deed: Deed) {
         self.story.deeds.truncate(self.done);
-        let at = self.now.max(1);
+        let at = self.now.max(FIRST_TICK);
         self.story.deeds.push((at, deed));
         self.notices.clear();
         self.go_to(at);

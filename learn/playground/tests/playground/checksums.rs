@@ -30,7 +30,6 @@ fn without(text: &str, is_deleted: impl Fn(usize, &str) -> bool) -> String {
 
 #[test]
 fn with_any_one_line_deleted_an_export_is_refused_or_plays_the_same_run() {
-    // The second export has a remark in its header, and ends with a violation.
     for link in [RUN, "3.1~0b2~100w~200r~3000x1~4000s1@9000"] {
         let text = export(link);
         let whole = run(&text).unwrap();

@@ -47,10 +47,25 @@ fn the_last_sentence_of_an_action_is_its_outcome() {
         ("5.7~100s2@300", "Node 2 is already on."),
         ("5.7~100e3@1500", "Node 3 is outside the group"),
         ("3.1~100x2~100x3~100e2@12000", "Node 2 is still a member"),
+        (
+            "3.1~100x2~100x3~100e2~200x1@300",
+            "Node 2 is still a member",
+        ),
         ("5.7~100e3~1500l3@2500", "Node 3 is a member now"),
     ] {
         let news = news(link);
         assert!(news.last().unwrap().contains(outcome), "{link}: {news:?}");
+    }
+}
+
+#[test]
+fn a_write_is_said_to_wait_only_if_it_is_not_committed_within_a_second() {
+    for (link, times) in [
+        ("3.1~100x2~100x3~200w@30000", 1),
+        ("p3.1~100x1~100x2~200w@30000", 1),
+        ("3.1~100x2~200w~300r@30000", 0),
+    ] {
+        assert_eq!(count(link, "still waits"), times, "{:?}", news(link));
     }
 }
 
@@ -62,6 +77,14 @@ fn an_action_at_the_start_is_undone_by_going_back() {
     assert_eq!(ask(&mut play, "to 0")["nodes"], start);
     tell(&mut play, "do x2");
     assert!(link_of(&mut play).starts_with("5.7~1x2@1!"));
+}
+
+#[test]
+fn a_bug_that_is_chosen_at_the_start_is_no_omission_of_the_trace() {
+    let mut play = open("5.7");
+    tell(&mut play, "do b2");
+    tell(&mut play, "to 1000");
+    assert_eq!(ask(&mut play, "export")["lacks"], "");
 }
 
 #[test]

@@ -58,6 +58,27 @@ module.exports = {
     assert.equal(await entries(), before);
   },
 
+  async 'Back returns to a future that was watched, although it has no action'(visitor) {
+    await visitor.open('');
+    await visitor.clickNode(1);
+    await visitor.go(9000);
+    await visitor.go(2000);
+    const former = await view(visitor);
+    await visitor.clickNode(1);
+    await visitor.travel(-1);
+    assert.deepEqual(await view(visitor), former);
+  },
+
+  async 'Back to the placement keeps the run that was shown last'(visitor) {
+    await visitor.open('');
+    await visitor.click('#to-rings');
+    await visitor.click('#to-group');
+    await visitor.clickNode(2);
+    await visitor.travel(-1);
+    await visitor.click('#to-group');
+    assert.equal(await visitor.count('.node.off'), 1);
+  },
+
   async 'Play yourself keeps the protocol, and Back returns to the scenario'(visitor) {
     await visitor.open('');
     await visitor.watch('the same with Paxos');
