@@ -5,6 +5,8 @@ extern crate test_tiers;
 
 mod pipelines;
 mod unwanted_traffic;
+#[cfg(unix)]
+mod upgrade;
 
 use core::net::SocketAddr;
 use core::time::Duration;

@@ -1,7 +1,7 @@
 //! Upgrades to today's programs: rolling ones from the previous release, and a full stop from each.
 //!
 //! Each release is built once from the repository's history. The tests that run it are the ignored
-//! ones in the `upgrade` modules of kv, raft-driver, services, mesh and files.
+//! ones in the `upgrade` modules of kv, raft-driver, services, mesh, cache and files.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -44,10 +44,10 @@ struct Program {
 impl Program {
     /// The name of the test program that has its tests.
     fn test_program(&self) -> &'static str {
-        if self.name == FILES {
-            unit::FILES
-        } else {
-            ALL_TESTS
+        match self.name {
+            FILES => unit::FILES,
+            CACHE => CACHE_TESTS,
+            _ => ALL_TESTS,
         }
     }
 }
@@ -68,9 +68,11 @@ const fn rolling(name: &'static str, tests: &'static [&'static str]) -> Program 
     program(name, PREVIOUS..=PREVIOUS, tests)
 }
 
-/// The one program that is no default member of the workspace, and whose tests are not in `all`.
+/// The one program that is no default member of the workspace.
 const FILES: &str = "files";
 const ALL_TESTS: &str = "all";
+const CACHE: &str = "cache";
+const CACHE_TESTS: &str = "nodes";
 
 /// A program of today's tests, which runs the `Node` or the runner of a release.
 const BOARDS: &str = "boards";
@@ -98,6 +100,7 @@ const ROLLING: &[Program] = &[
     rolling(BOARDS, &["upgrade::boards::nodes_", "upgrade::boards::runners_"]),
     rolling("service-counters", &["upgrade::hosts_"]),
     rolling("mesh", &["processes::upgrade::mixed_"]),
+    rolling(CACHE, &["upgrade::rolling_"]),
     rolling(FILES, &["upgrade::rolling_"]),
 ];
 
@@ -137,6 +140,7 @@ const FULL_STOP: &[Program] = &[
 pub(crate) fn selections() -> impl Iterator<Item = Selection> {
     let selection = |program: &Program| match program.name {
         FILES => ignored::files(program.tests),
+        CACHE => Selection::new("servers/cache", "--test=nodes", program.tests),
         _ => Selection::new("", "--test=all", program.tests),
     };
     ROLLING.iter().chain(FULL_STOP).map(selection)
@@ -193,7 +197,7 @@ fn run(context: &Context, programs: &[Program], orders: &str) -> Result<()> {
     let (scratch, examples) = (Scratch::new("maps")?, context.target.join("debug/examples"));
     for (number, release) in (1..).zip(RELEASES) {
         let programs = programs.iter().filter(|it| it.releases.contains(&number));
-        for test_program in [ALL_TESTS, unit::FILES] {
+        for test_program in [ALL_TESTS, CACHE_TESTS, unit::FILES] {
             let has_tests = |it: &&Program| it.test_program() == test_program;
             let programs: Vec<_> = programs.clone().filter(has_tests).collect();
             if programs.is_empty() {
