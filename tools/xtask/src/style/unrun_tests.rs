@@ -9,7 +9,7 @@ use crate::source;
 use crate::unit::LONG_TARGETS;
 
 /// The files in `tests/` that take their neighbours as modules.
-const ROOTS: [&str; 2] = ["all", "on_paxos"];
+const ROOTS: [&str; 3] = ["all", "on_paxos", "nodes"];
 /// kv's macro that declares each test in the modules `raft` and `paxos`.
 const FOR_BOTH: &str = "for_both! {";
 
