@@ -47,7 +47,7 @@ fn the_error_of_a_call_says_whether_it_may_be_repeated() {
     ];
     let maybe_applied = [
         (Error::Unknown, "only with an idempotency key"),
-        (Error::AnswerLost, "was applied earlier"),
+        (Error::AnswerLost, "may have succeeded or failed"),
         (Error::KeyExpired, "do not retry it with this key"),
         (Error::Incomplete, "recorded but not finished"),
     ];
@@ -183,6 +183,7 @@ fn events_alarms_and_waits_name_what_they_are_about() {
         (Waiting::Discovery { silent: vec![NODE] }, "from nodes 7;"),
         (Waiting::Quorum { silent: vec![] }, "from nodes none;"),
         (Waiting::Comparison, "empty directory"),
+        (Waiting::StatesDiffer, "back up the member that you trust"),
         (Waiting::AdmissionBlocked, "restart or remove a member"),
         (
             Waiting::FirstStatesDiffer { peers: vec![NODE] },

@@ -4,6 +4,7 @@ mod additions;
 mod backups;
 mod catalog;
 mod comparison;
+mod database;
 mod first_state;
 mod fixtures;
 mod health;

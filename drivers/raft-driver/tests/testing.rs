@@ -2,17 +2,21 @@
 
 pub(crate) mod account;
 mod batches;
+mod budget;
 mod check;
 mod comparison;
+pub(crate) mod database;
 mod existing_data;
 pub(crate) mod fields;
 mod first_state;
 mod local_reads;
 mod lost_frames;
+mod mistakes;
 pub(crate) mod overload;
 mod read_back;
 mod recording;
 mod retries;
+mod split;
 mod versions;
 
 use std::assert_matches;

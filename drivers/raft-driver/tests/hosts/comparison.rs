@@ -1,10 +1,10 @@
 //! The members of each group compare their states by themselves, and then sleep again.
 
 use std::assert_matches;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use raft_driver::server::host::Placement;
-use raft_driver::server::{SmallGroups, Stop};
+use raft_driver::server::host::{Host, Placement};
+use raft_driver::server::{Error, SmallGroups, Stop, Waiting};
 
 use super::world::{SECOND, World, names};
 
@@ -37,21 +37,65 @@ fn only_a_group_with_commands_wakes_for_a_comparison() {
     assert!(latest.unwrap().is_unanimous());
 }
 
-#[test]
-fn the_groups_of_a_restarted_host_are_compared_at_different_times() {
+/// Groups that host 1 leads. Each has had a command since its last comparison.
+fn led_by_one(count: usize) -> World {
     let mut world = World::new(3);
-    world.create(&names(6), &Placement::any(3));
-    world.fall_asleep();
-    world.kill(1);
-    world.restart(1);
-
-    let mut counts = BTreeSet::new();
-    for _ in 0..30 {
-        world.run_for(SECOND);
-        counts.insert(compared_at(&world).into_iter().flatten().count());
+    world.create(&names(count), &Placement::on(&[1, 2, 3]));
+    for name in names(count) {
+        world.push(1, &name, 0..=0, 0);
     }
-    assert!(counts.len() >= 4 && counts.contains(&6), "{counts:?}");
+    world
+}
+
+fn compared_since(world: &World, before: &[Option<u64>]) -> usize {
+    let pairs = compared_at(world).into_iter().zip(before);
+    pairs.filter(|(now, before)| now > before).count()
+}
+
+#[test]
+fn a_host_compares_four_groups_at_a_time_and_ok_to_stop_waits_for_all() {
+    let mut world = led_by_one(6);
+    let before = compared_at(&world);
+    // The members at host 2 do not finish their digests, so their groups keep their turns.
+    let replicas = Vec::from_iter(names(6).iter().map(|it| world.number(2, it)));
+    world.hang(2, &replicas);
+    world.kill(3);
+    world.restart(3);
+    let patient = world.host(2).with_timeout(60 * SECOND);
+    let mut allowed = patient.ok_to_stop(2, SmallGroups::Protect);
+    world.run_for(3 * SECOND);
+    assert_eq!(compared_since(&world, &before), 4);
+    assert!(!allowed.is_finished());
+
+    world.hang(2, &[]);
+    while world.block_on(allowed).is_err() {
+        allowed = patient.ok_to_stop(2, SmallGroups::Protect);
+    }
+    assert_eq!(compared_since(&world, &before), 6);
     world.fall_asleep();
+}
+
+#[test]
+fn a_split_group_refuses_calls_and_lets_its_hosts_be_salvaged_and_stopped() {
+    let mut world = World::new(3);
+    world.outside.lock().unwrap().keeps_host_ids = true;
+    world.create(&["split", "idle"], &Placement::any(3));
+    world.push(1, "split", 0..=0, 0);
+    let verified = world.group(1, "split").verify();
+    world.block_on(verified).unwrap();
+    world.run_for(SECOND);
+    let read = world.group(2, "split").read(|_| ());
+    let refusal = world.block_on(read);
+    assert_eq!(refusal, Err(Error::Unavailable(Waiting::StatesDiffer)));
+
+    let directory = tempfile::tempdir().unwrap();
+    for call in [Host::backup, Host::salvage] {
+        let written = call(&world.host(2), directory.path());
+        assert_eq!(world.block_on(written).unwrap(), ["idle", "split"]);
+    }
+    let allowed = world.host(2).ok_to_stop(2, SmallGroups::Protect);
+    assert_eq!(world.block_on(allowed), Ok(()));
+    assert!(world.host(2).status().is_ready());
 }
 
 /// The delayed summaries say that their senders are computing digests. A sleeping group would never
@@ -82,12 +126,14 @@ fn summaries_from_before_a_restart_do_not_put_off_the_comparison() {
     }
     world.settle();
     world.fall_asleep();
-    assert_eq!(compared_at(&world), [None]);
+    world.push(1, "group", 0..=0, 0);
+    world.fall_asleep();
+    let before = compared_at(&world);
     for ((from, to), frame) in delayed {
         world.inject(from, to, &frame);
     }
     world.finish_comparisons();
-    assert_ne!(compared_at(&world), [None]);
+    assert!(compared_at(&world) > before);
 }
 
 #[test]

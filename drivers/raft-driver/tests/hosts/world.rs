@@ -65,6 +65,8 @@ pub(super) struct Outside {
     pub(super) upgraded: BTreeSet<u64>,
     /// The host whose snapshots differ from those of the others, once they have a number.
     pub(super) faulty_host: Option<u64>,
+    /// Whether the snapshots of new replicas have their host's id, once they have a number.
+    pub(super) keeps_host_ids: bool,
 }
 
 pub(super) struct Ledger<const ON_DISK: bool = false> {
@@ -72,7 +74,8 @@ pub(super) struct Ledger<const ON_DISK: bool = false> {
     number: u32,
     owner: Option<GroupId>,
     is_upgraded: bool,
-    is_faulty: bool,
+    /// What its snapshots have beside its data.
+    stray: Option<String>,
     outside: Arc<Mutex<Outside>>,
 }
 
@@ -92,7 +95,8 @@ impl<const ON_DISK: bool> Ledger<ON_DISK> {
                 number,
                 owner: None,
                 is_upgraded: locked.upgraded.contains(&replica.host()),
-                is_faulty: locked.faulty_host == Some(replica.host()),
+                stray: (locked.keeps_host_ids || locked.faulty_host == Some(replica.host()))
+                    .then(|| replica.host().to_string()),
                 outside: Arc::clone(&outside),
             })
         }
@@ -122,8 +126,7 @@ impl<const ON_DISK: bool> StateMachine for Ledger<ON_DISK> {
         let mut data = self.data.clone();
         let count = data.numbers.len();
         data.added = self.is_upgraded.then_some(Added { count });
-        data.kept
-            .extend((self.is_faulty && count > 0).then(String::new));
+        data.kept.extend(self.stray.clone().filter(|_| count > 0));
         data
     }
 

@@ -78,12 +78,11 @@ fn commands_go_on_while_a_snapshot_is_written() {
         cluster.probe(1).calls(Hook::Write) > writes
     });
     assert_eq!(cluster.probe(1).blocked_thread(), "raft-snapshot");
-    // A second freeze does not wait for that thread.
     let backup = cluster[1].backup(cluster.site.path("backup"));
-    wait_for(|| (cluster.probe(1).calls(Hook::Freeze) > freezes + 1).then_some(()));
     // This is more than the window holds.
     (0..20).for_each(|_| _ = cluster[1].execute(&padding()).wait().unwrap());
     assert_eq!(cluster[1].status().snapshot_index, 0);
+    assert_eq!(cluster.probe(1).calls(Hook::Freeze), freezes + 1);
     cluster.probe(1).clear();
     status_when(&cluster[1], |status| status.snapshot_index > 0);
     backup.wait().unwrap();

@@ -143,9 +143,11 @@ fn the_files_restored_and_diverged_keep_their_bytes() {
     let refused = site.builder(1).join(&site.all[..3], Ledger::default());
     assert_says(refused.unwrap_err(), "the others have lost");
 
-    node_io::file::store(&mut folder, "diverged", b"suspect").unwrap();
-    let suspect = site.builder(1).join(&site.all[..3], Ledger::default());
-    assert!(suspect.is_ok(), "any other word refuses the start");
+    for word in ["suspect", "split"] {
+        node_io::file::store(&mut folder, "diverged", word.as_bytes()).unwrap();
+        let started = site.builder(1).join(&site.all[..3], Ledger::default());
+        assert!(started.is_ok(), "any other word refuses the start");
+    }
 }
 
 #[test]

@@ -75,7 +75,7 @@ impl StateMachine for Stored {
     fn freeze(&self) -> Streamed {
         self.probe.pass(Hook::Freeze).unwrap();
         let content = self.content.clone();
-        Streamed::new(move |out| Ok(serde_json::to_writer(out, &content)?))
+        Streamed::canonical(move |out| Ok(serde_json::to_writer(out, &content)?))
     }
 
     fn restore(&mut self, snapshot: Streamed) -> io::Result<()> {
@@ -105,7 +105,8 @@ impl StateMachine for Stored {
 
 /// A single voter with the numbers 1 to 3, whose log has been dropped.
 fn with_checkpoints() -> Cluster<Stored> {
-    let cluster = Cluster::on(Site::switched(), 1);
+    // A comparison would count among the calls of `freeze`.
+    let cluster = Cluster::on(Site::switched().with(SETTINGS.without_comparison()), 1);
     push(&cluster[1], 1..=3);
     (0..2).for_each(|_| drop(snapshot(&cluster[1])));
     cluster
@@ -281,14 +282,17 @@ fn a_failed_sync_stops_the_node_before_the_log_is_dropped() {
 
 #[test]
 fn a_streamed_snapshot_is_read_without_a_node() {
-    let (streamed, mut text) = (Streamed::new(|out| out.write_all(b"bytes")), String::new());
+    let (streamed, mut text) = (
+        Streamed::canonical(|out| out.write_all(b"bytes")),
+        String::new(),
+    );
     streamed
         .into_reader()
         .unwrap()
         .read_to_string(&mut text)
         .unwrap();
     assert_eq!(text, "bytes");
-    let failing = Streamed::new(|_| Err(ErrorKind::TimedOut.into()));
+    let failing = Streamed::canonical(|_| Err(ErrorKind::TimedOut.into()));
     assert_eq!(
         failing.into_reader().unwrap_err().kind(),
         ErrorKind::TimedOut

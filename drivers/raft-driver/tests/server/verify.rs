@@ -184,8 +184,8 @@ fn sent_digest<S: InMemory>(mut cluster: Cluster<S>) -> (u64, u64, bool) {
         !summary.is_empty()
     });
     // After the format, the member's part in comparisons and the tag of its digest.
-    let before = summary.windows(5).position(|it| it == [1, 1, 3, 0, 1]);
-    postcard::from_bytes(&summary[before.unwrap() + 5..]).unwrap()
+    let before = summary.windows(6).position(|it| it == [2, 1, 3, 0, 0, 1]);
+    postcard::from_bytes(&summary[before.unwrap() + 6..]).unwrap()
 }
 
 /// Members of different builds compare their digests.

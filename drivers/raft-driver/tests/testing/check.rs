@@ -157,7 +157,7 @@ impl StateMachine for Database {
             _ => Arc::new(self.sum.load(Relaxed).into()),
         };
         let index = self.index;
-        Streamed::new(move |out| write!(out, "{} {index}", sum.load(Relaxed)))
+        Streamed::canonical(move |out| write!(out, "{} {index}", sum.load(Relaxed)))
     }
 
     fn restore(&mut self, snapshot: Streamed) -> io::Result<()> {

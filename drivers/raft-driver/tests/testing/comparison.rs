@@ -2,19 +2,17 @@
 
 use std::collections::{HashMap, HashSet};
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use raft_driver::server::{
-    Alarm, Context, Error, InMemory, Settings, SmallGroups, StateMachine, Streamed, Waiting,
+    Alarm, Context, Error, InMemory, Settings, SmallGroups, StateMachine, Waiting,
 };
 use raft_driver::testing::Cluster;
 use serde::{Deserialize, Serialize};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// A command is compared within this time.
-const MINUTE: Duration = Duration::from_secs(62);
+pub(super) const MINUTE: Duration = Duration::from_secs(62);
 
 /// Pays amounts up to a limit, which a release may change.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -39,8 +37,8 @@ impl<const LIMIT: u64> InMemory for Payouts<LIMIT> {
 
 /// Adds a value of its own node to each command.
 #[derive(Clone, Serialize, Deserialize)]
-struct Sum {
-    total: u64,
+pub(super) struct Sum {
+    pub(super) total: u64,
     #[serde(skip)]
     local: u64,
 }
@@ -54,12 +52,15 @@ impl InMemory for Sum {
     }
 }
 
-const fn sum(local: u64) -> Sum {
+pub(super) const fn sum(local: u64) -> Sum {
     Sum { total: 0, local }
 }
 
 /// Executes a command once the cluster has formed.
-fn execute<S: StateMachine<Command = u64, Answer = ()>>(cluster: &mut Cluster<S>, number: u64) {
+pub(super) fn execute<S: StateMachine<Command = u64, Answer = ()>>(
+    cluster: &mut Cluster<S>,
+    number: u64,
+) {
     cluster.run_for(3 * SECOND);
     cluster
         .block_on(cluster.handle(1).execute(&number))
@@ -67,7 +68,7 @@ fn execute<S: StateMachine<Command = u64, Answer = ()>>(cluster: &mut Cluster<S>
 }
 
 /// The index of the latest comparison at node 1.
-fn compared_at<S: StateMachine>(cluster: &Cluster<S>) -> Option<u64> {
+pub(super) fn compared_at<S: StateMachine>(cluster: &Cluster<S>) -> Option<u64> {
     Some(cluster.handle(1).status().verification?.index)
 }
 
@@ -94,17 +95,6 @@ fn a_member_that_a_majority_outvotes_stops_within_a_minute_of_the_command() {
     assert_eq!(cluster.running(), [1, 2]);
     let why = cluster.stop_reason(3).unwrap().to_string();
     assert!(why.contains("differs from that of a majority"), "{why}");
-}
-
-#[test]
-fn without_a_majority_all_members_raise_the_alarm() {
-    let mut cluster = Cluster::new(3, sum);
-    execute(&mut cluster, 1);
-    cluster.run_for(MINUTE);
-    for id in 1..=3 {
-        assert_eq!(cluster.handle(id).status().alarms, [Alarm::StatesDiffer]);
-    }
-    assert_eq!(cluster.running(), [1, 2, 3]);
 }
 
 #[test]
@@ -178,7 +168,7 @@ fn ok_to_stop_waits_for_the_comparison_after_a_start() {
 }
 
 #[test]
-fn equal_hash_tables_raise_no_alarm_but_verify_reports_their_order() {
+fn equal_hash_tables_are_equal_also_for_verify() {
     #[derive(Clone, Default, Serialize, Deserialize)]
     struct Tables {
         seen: HashSet<u64>,
@@ -205,9 +195,31 @@ fn equal_hash_tables_raise_no_alarm_but_verify_reports_their_order() {
     cluster.assert_no_alarm();
 
     let found = cluster.block_on(cluster.handle(1).verify()).unwrap();
-    assert_eq!(found.differing.len(), 2);
-    cluster.run_for(SECOND);
-    assert_eq!(cluster.running(), [1, 2, 3]);
+    assert!(found.is_unanimous());
+}
+
+#[test]
+fn a_list_in_the_order_of_a_hash_table_raises_the_alarm_and_stops_nobody() {
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct Ranking(Vec<u64>);
+
+    impl InMemory for Ranking {
+        type Command = u64;
+        type Answer = ();
+
+        fn apply(&mut self, count: u64, _: &Context) {
+            self.0.extend(HashSet::<u64>::from_iter(0..count));
+        }
+    }
+
+    let mut cluster = Cluster::new(3, |_| Ranking::default());
+    execute(&mut cluster, 100);
+    cluster.restart(3);
+    cluster.run_for(5 * SECOND);
+    for id in 1..=3 {
+        let status = cluster.handle(id).status();
+        assert!(status.is_ready() && status.alarms == [Alarm::StatesDiffer]);
+    }
 }
 
 /// A state whose field `added` stands for those that a release has added under `flatten`.
@@ -287,34 +299,6 @@ fn with_the_setting_local_values_stop_nobody() {
 }
 
 #[test]
-fn a_streamed_state_without_a_digest_is_not_compared() {
-    struct Local(u64);
-
-    impl StateMachine for Local {
-        type Command = u64;
-        type Answer = ();
-        type Snapshot = Streamed;
-
-        fn apply(&mut self, _: u64, _: &Context) {}
-
-        fn freeze(&self) -> Streamed {
-            let bytes = self.0.to_le_bytes();
-            Streamed::new(move |out| out.write_all(&bytes))
-        }
-
-        fn restore(&mut self, _: Streamed) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
-    let mut cluster = Cluster::new(3, |id| Local(id / 3));
-    execute(&mut cluster, 1);
-    cluster.restart(3);
-    cluster.run_for(MINUTE);
-    assert_eq!(compared_at(&cluster), None);
-}
-
-#[test]
 fn an_idle_cluster_compares_nothing() {
     let mut cluster = Cluster::new(3, |_| sum(0));
     execute(&mut cluster, 1);
@@ -323,22 +307,6 @@ fn an_idle_cluster_compares_nothing() {
     let last = cluster.handle(1).status().last_index;
     cluster.run_for(MINUTE);
     assert_eq!(cluster.handle(1).status().last_index, last);
-}
-
-#[slow]
-#[test]
-fn comparing_takes_at_most_a_hundredth_of_the_time_of_the_slowest_member() {
-    let mut cluster = Cluster::new(3, |_| sum(0));
-    cluster.delay_jobs(3, "save", SECOND);
-    execute(&mut cluster, 1);
-    cluster.block_on(cluster.handle(1).verify()).unwrap();
-    let first = compared_at(&cluster);
-    execute(&mut cluster, 1);
-    // That comparison began about four seconds ago, and the next is due after a hundred.
-    cluster.run_for(90 * SECOND);
-    assert_eq!(compared_at(&cluster), first);
-    cluster.run_for(10 * SECOND);
-    assert!(compared_at(&cluster) > first);
 }
 
 #[test]
@@ -367,75 +335,6 @@ fn a_state_that_panics_in_freeze_keeps_running() {
     cluster.run_for(5 * SECOND);
     let answer = cluster.block_on(cluster.handle(1).ok_to_stop(1, SmallGroups::Protect));
     assert_eq!((answer, cluster.running()), (Ok(()), vec![1, 2, 3]));
-}
-
-/// A state that records the most frozen states that have existed together.
-#[derive(Default)]
-struct Counted {
-    /// Each frozen state holds one clone.
-    alive: Arc<()>,
-    frozen_max: AtomicUsize,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Token {
-    #[serde(skip)]
-    _alive: Arc<()>,
-}
-
-impl StateMachine for Counted {
-    type Command = u64;
-    type Answer = ();
-    type Snapshot = Token;
-
-    fn apply(&mut self, _: u64, _: &Context) {}
-
-    fn freeze(&self) -> Token {
-        let frozen = Arc::strong_count(&self.alive);
-        self.frozen_max.fetch_max(frozen, Ordering::Relaxed);
-        let _alive = Arc::clone(&self.alive);
-        Token { _alive }
-    }
-
-    fn restore(&mut self, _: Token) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-#[test]
-fn a_comparison_and_a_snapshot_never_hold_their_frozen_states_together() {
-    // Each command makes a snapshot due, so some member is saving one nearly all the time.
-    let settings = Settings::new().snapshot_log_bytes_min(1);
-    let mut cluster = Cluster::with_settings(3, settings, 0, |_| Counted::default());
-    execute(&mut cluster, 0);
-    (1..=3).for_each(|id| cluster.delay_jobs(id, "save", SECOND / 5 * id as u32));
-    for caller in 1..=3 {
-        let mut call = None;
-        while !call
-            .as_ref()
-            .is_some_and(raft_driver::server::Call::is_finished)
-        {
-            cluster.block_on(cluster.handle(1).execute(&0)).unwrap();
-            cluster.run_for(SECOND / 10);
-            call.get_or_insert_with(|| cluster.handle(caller).verify());
-        }
-        assert!(call.unwrap().wait().unwrap().is_unanimous());
-    }
-    for id in 1..=3 {
-        let node = cluster.handle(id);
-        let frozen_max = node.read(|it| it.frozen_max.load(Ordering::Relaxed));
-        assert_eq!(cluster.block_on(frozen_max), Ok(1));
-        assert!(node.status().counters.snapshots_saved > 1);
-    }
-}
-
-#[test]
-fn frequent_comparisons_do_not_prevent_snapshots() {
-    let settings = Settings::new().verify_interval(SECOND / 2);
-    let mut cluster = Cluster::with_settings(3, settings, 0, |_| sum(0));
-    cluster.delay_jobs(1, "save", SECOND);
-    execute(&mut cluster, 1);
-    cluster.block_on(cluster.handle(1).snapshot()).unwrap();
 }
 
 #[test]

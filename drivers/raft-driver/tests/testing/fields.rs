@@ -275,7 +275,7 @@ impl StateMachine for OnDisk {
 
     fn freeze(&self) -> Streamed {
         let state = self.0.clone();
-        Streamed::new(|out| state.write(out))
+        Streamed::canonical(|out| state.write(out))
     }
 
     fn restore(&mut self, snapshot: Streamed) -> io::Result<()> {

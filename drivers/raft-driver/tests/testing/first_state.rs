@@ -158,7 +158,7 @@ impl StateMachine for Outliving {
 
     fn freeze(&self) -> Streamed {
         let sum = self.0.load(Relaxed);
-        Streamed::new(move |out| write!(out, "{sum}"))
+        Streamed::canonical(move |out| write!(out, "{sum}"))
     }
 
     fn restore(&mut self, snapshot: Streamed) -> io::Result<()> {

@@ -152,7 +152,7 @@ fn a_command_that_would_be_read_back_changed_is_refused_without_an_effect() {
         let error = cluster.block_on(call).unwrap_err();
         assert_matches!(error, Error::Invalid(_));
         assert_says(&error, "the field `latest` of `Command`");
-        assert_says(&error, "use an enum");
+        assert_says(&error, "a type of your own");
     }
     assert_eq!(node.status().applied_index, applied_index);
 }

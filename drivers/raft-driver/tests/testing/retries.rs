@@ -78,3 +78,22 @@ fn an_answer_clears_the_key() {
     cluster.run_for(2 * RETENTION);
     assert_eq!(cluster.block_on(node.execute_once("a", &100)), Ok(200));
 }
+
+#[test]
+fn an_outage_does_not_use_up_the_retention_of_a_key() {
+    for seed in 0.. {
+        let settings = Settings::new().key_retention(RETENTION);
+        let mut cluster = Cluster::with_settings(3, settings, seed, |_| Sum::default());
+        cluster.kill(1);
+        let node = cluster.handle(3);
+        cluster.block_on(node.execute_once("a", &100)).unwrap();
+        cluster.kill(2);
+        cluster.run_for(RETENTION + 5 * SECOND);
+        cluster.restart(1);
+        assert_eq!(cluster.block_on(node.execute_once("a", &100)), Ok(100));
+        // Only the survivor's clock has run through the outage.
+        if cluster.leader() == 3 {
+            return;
+        }
+    }
+}

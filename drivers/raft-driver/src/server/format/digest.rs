@@ -5,7 +5,8 @@
 //! programs write their states alike.
 //!
 //! A digest has to detect only accidental differences, not deliberate ones, so it has 64 bits.
-//! Members compare digests across restarts and builds, so the hash of a value never changes.
+//! Members compare digests across restarts and builds, so another hash of a value needs another
+//! format of their announcements.
 
 pub(crate) mod shape;
 pub(crate) mod structure;
@@ -18,11 +19,22 @@ pub struct Hashes {
     /// The hash that decides whether two states differ. For a serde state without `DIGEST`, it
     /// ignores empty fields, and the order of maps and sequences.
     pub(crate) content: u64,
-    /// Like `content`, but the order of sequences counts. Equal sets may differ in it.
+    /// Like `content`, but the order of some sequences counts, as the [`Occasion`] says.
     pub(crate) ordered: u64,
     /// How the program has written the state. `None` if that is unknown, so that a difference in
     /// `content` proves nothing.
     pub(crate) shape: Option<Shape>,
+}
+
+/// Why a state is hashed. It is `pub` only because a hidden method of `Frozen` takes it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Occasion {
+    /// A needless difference would raise an alarm, or stop a member. So only the order of a
+    /// sequence that is known to be a list counts, and the sign of a decimal zero does not.
+    Comparison,
+    /// A needless difference only restores the stored first state, and a missed one would rewrite
+    /// history. So the order of every sequence counts. These hashes are stored, and never change.
+    FirstState,
 }
 
 /// Hashes two words, whose order matters. The constants are those of SplitMix64.

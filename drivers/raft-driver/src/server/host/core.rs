@@ -328,6 +328,9 @@ impl Core {
             }
         }
 
+        while let Some(slot) = self.table.budget.comparisons.poll_turn(self.now) {
+            self.table.schedule(slot);
+        }
         self.answer_requests(link);
         while let Some(slot) = self.table.stopped.pop() {
             self.handle_stopped(slot)?;

@@ -6,6 +6,10 @@
 //! first stamp of a term is at most the real time since the previous command, whichever leader
 //! accepted that command. The cluster's clock thus never runs fast, and the clocks of two nodes are
 //! never compared.
+//!
+//! Nobody can retry a command during an outage, so no key may expire for one. The origin therefore
+//! moves on with the time in which the node knows no leader. An ordinary election still counts, so
+//! only the time beyond the alarm timeout is left out.
 
 use std::time::SystemTime;
 
@@ -27,11 +31,25 @@ pub(super) struct LeaderClock {
     last: (EntryId, Instant),
     /// The last term in which this node has led, and the instant that its stamps count from.
     origin: (Term, Instant),
+    /// While the node knows no leader: the instant from which time has yet to be left out.
+    outage_from: Option<Instant>,
 }
 
 impl LeaderClock {
     /// Tracks the log and the leadership. Call it in every turn, before any command is proposed.
-    pub(super) fn observe(&mut self, now: Instant, raft: &Consensus) {
+    pub(super) fn observe(&mut self, env: &Env, raft: &Consensus) {
+        let now = env.real();
+        if let Some(from) = self.outage_from {
+            self.last.1 = self.last.1.saturating_add(now.saturating_since(from));
+        }
+        self.outage_from = env
+            .live_leader(raft)
+            .is_none()
+            .then(|| match self.outage_from {
+                Some(from) => from.max(now),
+                None => now.saturating_add(env.settings.alarm_timeout().into()),
+            });
+
         // Check this before `last` is updated: the entry that a new leader appends at the start of
         // its term must not count as a change.
         if raft.is_leader() && self.origin.0 != raft.term() {

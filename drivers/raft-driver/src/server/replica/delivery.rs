@@ -9,6 +9,7 @@
 use raft_core::Committed;
 
 use super::Replica;
+use super::closing::Closing;
 use super::env::log;
 use super::fast_path;
 use crate::server::Stop;
@@ -27,6 +28,11 @@ impl Replica {
         if raft.has_amnesia() {
             let from = raft.leader().unwrap_or(raft.node());
             return Err(self.verifier.divergence.explain_amnesia(raft, from));
+        }
+
+        // The checkpoint of a shutdown has to cover all that the state applies.
+        if let Some(Closing::Saving(_)) = self.closing {
+            return Ok(());
         }
 
         let env = &mut self.env;

@@ -6,6 +6,7 @@
 
 pub(in crate::server) mod backup;
 pub(super) mod creation;
+pub(crate) mod database;
 pub(in crate::server) mod dry_run;
 pub(super) mod first_state;
 pub(crate) mod open;

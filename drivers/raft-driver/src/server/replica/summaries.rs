@@ -354,6 +354,9 @@ fn a_summary_keeps_its_bytes() {
 
     summary.priority = Some(200);
     summary.announcement = Some(Announcement::default());
-    assert_eq!(summary.to_bytes(None)[11..], [5, 200, 1, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(
+        summary.to_bytes(None)[11..],
+        [5, 200, 2, 0, 0, 0, 0, 0, 0, 0]
+    );
     assert!(read(&summary.to_bytes(None)) == Some(summary));
 }

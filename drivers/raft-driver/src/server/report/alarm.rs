@@ -127,8 +127,8 @@ impl fmt::Display for Alarm {
                 "the members' states have different digests, and different values may still be \
                  served; see `Status::verification`, and look for a renamed field of the state, or \
                  an `apply` that is not deterministic or has changed without asking \
-                 `Context::version` (after `verify`, the order of a `HashSet` is enough); remove \
-                 the cause, then call `snapshot` at the good members and replace the others, or \
+                 `Context::version` (a `Vec` in the order of a `HashMap` is enough); remove the \
+                 cause, then call `snapshot` at the good members and replace the others, or \
                  restore a backup",
             ),
             Alarm::WindowTooSmall(node) => write!(

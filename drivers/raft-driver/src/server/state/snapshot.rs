@@ -10,19 +10,46 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::lossy;
-use crate::server::format::codec::{self, Ignored, Source};
-use crate::server::format::digest::{Hashes, structure};
+use crate::server::format::codec::{self, Ignored, Outline, Source};
+use crate::server::format::digest::{Hashes, Occasion, structure};
+
+/// How a snapshot is written. It is `pub` only because a hidden constant of [`Frozen`] has it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Encoding {
+    /// It is one MessagePack value.
+    Serde,
+    /// It is [`Streamed`], so the application has said which bytes are equal for equal states.
+    Streamed,
+    /// The application implements `Frozen` itself.
+    Unknown,
+}
 
 /// A state at one moment, as it is written to a snapshot and read from one. Both happen on another
 /// thread, concurrently with `apply`. Every type that serde reads and writes implements this trait.
 pub trait Frozen: Sized + Send + 'static {
-    /// Whether `write` gives one MessagePack value.
+    /// What the node knows about the bytes that `write` gives.
     #[doc(hidden)]
-    const IS_SERDE: bool = false;
+    const ENCODING: Encoding = Encoding::Unknown;
 
     /// Hashes the state by its structure, if serde writes it. It ends early once `check` fails.
     #[doc(hidden)]
-    fn hash_structure(&self, _check: &dyn Fn() -> io::Result<()>) -> Option<io::Result<Hashes>> {
+    fn hash_structure(
+        &self,
+        _occasion: Occasion,
+        _check: &dyn Fn() -> io::Result<()>,
+    ) -> Option<io::Result<Hashes>> {
+        None
+    }
+
+    /// Writes the bytes that members compare, if the state machine has no `DIGEST`.
+    #[doc(hidden)]
+    fn write_compared(self, out: &mut dyn Write) -> io::Result<()> {
+        self.write(out)
+    }
+
+    /// Describes a serialized part that later commands can change, if the state has one.
+    #[doc(hidden)]
+    fn shared_part(&self) -> Option<String> {
         None
     }
 
@@ -44,10 +71,18 @@ pub trait Frozen: Sized + Send + 'static {
 }
 
 impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
-    const IS_SERDE: bool = true;
+    const ENCODING: Encoding = Encoding::Serde;
 
-    fn hash_structure(&self, check: &dyn Fn() -> io::Result<()>) -> Option<io::Result<Hashes>> {
-        Some(structure::hash(self, check))
+    fn hash_structure(
+        &self,
+        occasion: Occasion,
+        check: &dyn Fn() -> io::Result<()>,
+    ) -> Option<io::Result<Hashes>> {
+        Some(structure::hash(self, occasion, check))
+    }
+
+    fn shared_part(&self) -> Option<String> {
+        Outline::of(self).shared_part()
     }
 
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
@@ -57,18 +92,41 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
     }
 
     fn read(snapshot: SnapshotReader) -> io::Result<T> {
-        codec::read_state(snapshot.bytes)
+        codec::read_state(snapshot.bytes, snapshot.searched_bytes_max)
             .map_err(|error| with_advice(error, any::type_name::<T>(), snapshot.is_own))
             .inspect(lossy::note_read)
     }
 }
 
-/// A function that writes the bytes of a snapshot.
-type Export = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+/// Which bytes of a [`Streamed`] snapshot the node asks for.
+#[derive(Clone, Copy)]
+enum Wanted {
+    Snapshot,
+    Digest,
+}
+
+/// A function that writes one of the two.
+type Export = Box<dyn FnOnce(Wanted, &mut dyn Write) -> io::Result<()> + Send>;
 
 /// A snapshot that is never in memory as a whole, for a state on disk. `freeze` creates it from a
 /// function that writes the bytes, and `restore` reads them. Before `restore`, only their checksums
 /// are verified.
+///
+/// The members [compare](super::StateMachine::DIGEST) their states, so choose the constructor that
+/// fits your bytes. **A wrong choice makes healthy members differ, and so stops them.**
+/// `testing::check_state` finds it.
+///
+/// | The snapshot is | Constructor |
+/// |---|---|
+/// | the same for equal states, such as all rows in the order of their keys | [`canonical`](Self::canonical) |
+/// | anything else, such as a file of pages | [`with_digest`](Self::with_digest) |
+///
+/// The functions run on another thread while commands go on, so they need a view of the state that
+/// does not change. Pass the writer's errors on with their kind, by which the node recognises a
+/// full disk and gives up its reserve.
+///
+/// The node may drop a snapshot without writing it, on any of its threads, for example at a
+/// shutdown. A transaction whose drop needs an async runtime has to enter that runtime itself.
 pub struct Streamed(Stream);
 
 enum Stream {
@@ -79,28 +137,49 @@ enum Stream {
 }
 
 impl Streamed {
-    /// A snapshot whose bytes `write` produces. It runs on another thread while commands go on, so
-    /// it needs a view of the state that does not change. Pass the writer's errors on with their
-    /// kind, by which the node recognises a full disk and gives up its reserve.
-    ///
-    /// The node may drop `write` without calling it, on any of its threads, for example at a
-    /// shutdown. A transaction whose drop needs an async runtime has to enter that runtime itself.
-    pub fn new(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Self {
-        Streamed(Stream::Export(Box::new(write)))
+    /// A snapshot whose bytes `write` produces. Equal states must give equal bytes, on every member
+    /// and CPU. Raise `VERSION` when those bytes change.
+    #[doc(alias("new", "deterministic"))]
+    pub fn canonical(
+        write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
+    ) -> Self {
+        Streamed(Stream::Export(Box::new(|_, out| write(out))))
+    }
+
+    /// A snapshot of `view`, which is usually a read transaction. The node calls only one of the
+    /// two functions. `write` produces the snapshot, whose bytes may differ between members.
+    /// `digest` writes what the members compare, and follows the rules of
+    /// [`canonical`](Self::canonical). The node hashes those bytes, and does not store them.
+    pub fn with_digest<V: Send + 'static>(
+        view: V,
+        write: impl FnOnce(V, &mut dyn Write) -> io::Result<()> + Send + 'static,
+        digest: impl FnOnce(V, &mut dyn Write) -> io::Result<()> + Send + 'static,
+    ) -> Self {
+        Streamed(Stream::Export(Box::new(|wanted, out| match wanted {
+            Wanted::Snapshot => write(view, out),
+            Wanted::Digest => digest(view, out),
+        })))
+    }
+
+    fn export(self, wanted: Wanted, out: &mut dyn Write) -> io::Result<()> {
+        match self.0 {
+            Stream::Export(write) => write(wanted, out),
+            Stream::Import(mut reader) => io::copy(&mut reader, out).map(drop),
+        }
     }
 
     /// The bytes of the snapshot.
     ///
     /// # Errors
     ///
-    /// The snapshot comes straight from [`new`](Self::new), as in a unit test, and its `write`
-    /// function has failed.
+    /// The snapshot comes straight from `freeze`, as in a unit test, and its `write` function has
+    /// failed.
     pub fn into_reader(self) -> io::Result<SnapshotReader> {
         match self.0 {
             Stream::Import(reader) => Ok(reader),
             Stream::Export(write) => {
                 let mut bytes = Vec::new();
-                write(&mut bytes)?;
+                write(Wanted::Snapshot, &mut bytes)?;
                 Ok(SnapshotReader::from_bytes(0, bytes))
             }
         }
@@ -108,11 +187,14 @@ impl Streamed {
 }
 
 impl Frozen for Streamed {
+    const ENCODING: Encoding = Encoding::Streamed;
+
+    fn write_compared(self, out: &mut dyn Write) -> io::Result<()> {
+        self.export(Wanted::Digest, out)
+    }
+
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
-        match self.0 {
-            Stream::Export(write) => write(out),
-            Stream::Import(mut reader) => io::copy(&mut reader, out).map(drop),
-        }
+        self.export(Wanted::Snapshot, out)
     }
 
     fn read(snapshot: SnapshotReader) -> io::Result<Self> {
@@ -135,6 +217,8 @@ pub struct SnapshotReader {
     pub(in crate::server) version: u8,
     /// Whether this process has just written the snapshot, so that no type can have changed.
     pub(crate) is_own: bool,
+    /// A longer state is not searched for the fields that serde hides.
+    pub(in crate::server) searched_bytes_max: u64,
     bytes: Source,
 }
 
@@ -143,6 +227,7 @@ impl SnapshotReader {
         SnapshotReader {
             version: 0,
             is_own: false,
+            searched_bytes_max: u64::MAX,
             bytes: codec::source(bytes),
         }
     }

@@ -38,6 +38,13 @@ impl<'de> Deserialize<'de> for Skipped {
     }
 }
 
+/// Whether a text is the number zero, as decimal types write it: `0`, `0.00` or `-0.00`.
+pub(crate) fn is_zero(text: &str) -> bool {
+    let digits = text.strip_prefix('-').unwrap_or(text);
+    let fraction = digits.strip_prefix("0.");
+    digits == "0" || fraction.is_some_and(|it| it.bytes().all(|digit| digit == b'0'))
+}
+
 struct AnyValue {
     owner: &'static str,
 }
@@ -71,7 +78,7 @@ impl<'de> Visitor<'de> for AnyValue {
 
     fn visit_str<E>(self, value: &str) -> Result<Skipped, E> {
         Ok(match value {
-            _ if value.is_empty() || value == self.owner => Skipped::Empty,
+            _ if value.is_empty() || value == self.owner || is_zero(value) => Skipped::Empty,
             "secs" | "nanos" => Skipped::DurationField,
             _ => Skipped::Data,
         })

@@ -18,8 +18,8 @@ use std::io::{self, ErrorKind};
 
 use super::rebuilt::StateRebuilder;
 use crate::server::Stop;
-use crate::server::apply::applier::{Content, Extent};
-use crate::server::format::digest::Hashes;
+use crate::server::apply::applier::Content;
+use crate::server::format::digest::{Hashes, Occasion};
 use crate::server::jobs::saver::Saver;
 use crate::server::report::error::catch_panic;
 use crate::server::storage::first_state::{self as file, Label};
@@ -113,7 +113,7 @@ impl StateRebuilder {
     /// The digest of the state. A panic is an error here, because a program whose `freeze` is a
     /// stub can run until it needs a snapshot.
     fn hash(&self) -> io::Result<Hashes> {
-        catch_panic(|| Ok(self.app.digest()(&self.storage)))?
+        catch_panic(|| Ok(self.app.digest(Occasion::FirstState)(&self.storage)))?
     }
 
     /// Whether the digests show that the program's state is not the stored one.
@@ -126,8 +126,7 @@ impl StateRebuilder {
     fn restore_first_state(&mut self, stored: Label) -> io::Result<()> {
         let name = self.storage.real_name(&stored.file());
         let opened = self.storage.open_snapshot(&stored.file());
-        let extent = Extent::State { applied: None };
-        let loaded = opened.and_then(|(reader, _)| (self.format.load)(reader, extent));
+        let loaded = opened.and_then(|(reader, _)| self.format.load_state(reader, None));
         let restored = loaded.and_then(|loaded| Ok(self.app.restore(loaded.value)?));
         restored.map_err(|error| self.mismatch(stored, &format!("cannot be used ({error})")))?;
         node_io::log!(
@@ -153,7 +152,6 @@ impl StateRebuilder {
         if self.app.applied_index().is_none() {
             let export = self.app.freeze(Content::Full)?;
             let mut saver = Saver::new(self.storage.clone(), self.format);
-            saver.read_back_bytes_max = self.read_back_bytes_max;
             let stored = catch_panic(|| Ok(saver.save_first_state(export, &own.file())));
             let Err(error) = stored.unwrap_or_else(|stop| Err(stop.into())) else {
                 return Ok(());

@@ -37,6 +37,7 @@ use crate::server::jobs::journal::{Log, stored_bytes};
 use crate::server::jobs::receiver::Receiver;
 use crate::server::jobs::saver::Saver;
 use crate::server::replica::applying::Applying;
+use crate::server::replica::currency::Currency;
 use crate::server::replica::deadlines::Deadlines;
 use crate::server::replica::divergence::Divergence;
 use crate::server::replica::env::Env;
@@ -238,7 +239,10 @@ impl Replica {
         decide: Decide<'_>,
     ) -> io::Result<Self> {
         let settings = parts.settings;
-        let format = parts.format;
+        let format = Format {
+            read_back_bytes_max: settings.read_back_bytes_max,
+            ..parts.format
+        };
         let now = Instant::ZERO;
 
         if settings.lease_drift_ppm.is_some() && !replayed.engine.has_leases {
@@ -253,11 +257,15 @@ impl Replica {
         // A voter that is down then does not keep a new node from joining.
         let config = config.members_alike().build().map_err(invalid_input)?;
 
+        if let Some(why) = parts.app.shared_part() {
+            return Err(Stop::State(why).into_error(io::ErrorKind::InvalidInput));
+        }
+        let compares_states = format.is_comparable() && settings.compares_states;
         let mut state = StateRebuilder {
             app: parts.app,
             format,
-            is_compared: format.is_comparable && settings.compares_states,
-            read_back_bytes_max: settings.read_back_bytes_max,
+            // A database would be scanned at each start, until its first command.
+            is_compared: compares_states && !format.is_compared_as_stream(),
             storage: storage.detach(),
             roster: Roster::default(),
             snapshot: None,
@@ -272,11 +280,13 @@ impl Replica {
         // A diverged node must not rejoin its cluster, but its data may still be recovered or
         // salvaged.
         if !(is_new || origin.is_recovering() || matches!(parts.mode, StartMode::Salvage)) {
-            divergence.check_start(format.is_comparable && settings.compares_states)?;
+            divergence.check_start(compares_states)?;
         }
         origin.check_owner(&*state.app)?;
-        if let (StartMode::Restore(path), false) = (&parts.mode, is_new) {
-            origin.check_backup(path, format)?;
+        match &parts.mode {
+            StartMode::Restore(path) if is_new => state.check_replaceable(path)?,
+            StartMode::Restore(path) => origin.check_backup(path, format)?,
+            StartMode::Seeds | StartMode::Recover(_) | StartMode::Salvage => {}
         }
 
         // Rebuild the state up to the start of the log window.
@@ -316,6 +326,10 @@ impl Replica {
             }
             StartMode::Restore(path) if is_new => {
                 let lineage = origin::decide_restore(path, format, decide)?;
+                // A replica on a host begins in a directory of its own.
+                if !is_hosted {
+                    state.save_database()?;
+                }
                 let imported = state.import(path);
                 // `file` identifies the backup, and `first` is the snapshot that begins the log.
                 let (file, first) = imported.map_err(|error| backup::within(path, &error))?;
@@ -379,8 +393,7 @@ impl Replica {
         }
 
         let files = &state.storage;
-        let mut saver = Saver::new(files.clone(), format);
-        saver.read_back_bytes_max = settings.read_back_bytes_max;
+        let saver = Saver::new(files.clone(), format);
         let quota = Quota::new(&settings, &*state.app)?;
         divergence.applied_at_start = applied_at_start;
         let own_shared = || Arc::new(Shared::new(parts.id, settings.queue_bytes_max));
@@ -423,6 +436,7 @@ impl Replica {
                 applied_at_start,
                 quota,
             ),
+            backups: Default::default(),
             membership: Membership::new(state.roster, origin.addresses.clone()),
             additions: Default::default(),
             floor: Default::default(),
@@ -430,7 +444,8 @@ impl Replica {
             verifier: Verifier::new(divergence, last),
             vitals: Default::default(),
             stop_checks: Vec::new(),
-            report: Report::new(seeds.into_iter().filter(|seed| *seed != parts.id), last),
+            currency: Currency::new(last),
+            report: Report::new(seeds.into_iter().filter(|seed| *seed != parts.id)),
             pacing: Pacing::default(),
             closing: None,
             origin,

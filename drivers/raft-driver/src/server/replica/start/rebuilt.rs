@@ -134,8 +134,6 @@ pub(super) struct StateRebuilder {
     pub(super) format: Format,
     /// Whether different digests prove that first states differ.
     pub(super) is_compared: bool,
-    /// A larger first state is stored without being read back.
-    pub(super) read_back_bytes_max: u64,
     pub(super) storage: Storage,
     pub(super) roster: Roster,
     /// The snapshot file that the state is based on, if there is one.
@@ -171,7 +169,7 @@ impl StateRebuilder {
             checksum,
         };
         let (reader, size) = self.storage.open_snapshot(&file_of(&name))?;
-        let loaded = (self.format.load)(reader, Extent::State { applied })?;
+        let loaded = self.format.load_state(reader, applied)?;
         if loaded.content == Content::Checkpoint && applied.is_none() {
             let why = "it is for a state on disk, and this state has no `applied_index`";
             return Err(invalid_data(why));

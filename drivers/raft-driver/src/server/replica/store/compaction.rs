@@ -93,7 +93,18 @@ impl Store {
         (is_idle && has_reached_state && delivered > LogIndex::ZERO).then_some(content)
     }
 
-    /// Whether the snapshot that is due waits for a comparison of states.
+    /// Whether a backup may freeze the state now. It yields to snapshots and comparisons.
+    pub(in crate::server::replica) fn may_back_up(
+        &mut self,
+        env: &Env,
+        verifier: &Verifier,
+    ) -> bool {
+        let hold = verifier.hold(env, self.is_backup_held_up);
+        self.is_backup_held_up = hold == Hold::All;
+        hold == Hold::None && !self.is_held_up && !self.has_frozen_state() && self.planned.is_none()
+    }
+
+    /// Whether the snapshot that is due waits for a backup, or for a comparison of states.
     fn yields_to(&mut self, hold: Hold) -> bool {
         self.is_held_up = hold == Hold::All;
         let is_awaited = self.wanted.is_some()
@@ -102,6 +113,7 @@ impl Store {
             || self.is_shedding
             || self.quota.is_holding();
         match hold {
+            _ if self.is_backing_up() => true,
             Hold::None => false,
             Hold::Routine => !is_awaited,
             Hold::All => true,

@@ -6,24 +6,36 @@
 //! After each comparison the group rests for [`REST_PER_COST`] times as long as its slowest member
 //! has needed. Only an `ok_to_stop` that waits for a comparison cuts the rest short. Otherwise a
 //! rollout would pause after each member, for minutes if the state is large.
+//!
+//! All members freeze their states at the same entry, so the whole cluster pauses for that. A
+//! comparison after commands therefore also rests for [`REST_PER_PAUSE`] times the longest pause.
+//!
+//! On a host, a comparison that is due also waits for [its turn](crate::server::replica::hosted).
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 
 use super::Verifier;
-use super::announcement::Start;
+use super::announcement::{Cost, Start};
 use crate::server::Consensus;
 use crate::server::replica::env::Env;
 
 /// The longest time from a command to its comparison, unless the group has to rest.
 pub(super) const PERIOD: Duration = Duration::from_secs(60);
-/// A host spreads the comparisons of its groups over this time.
-const STAGGER_MAX: Duration = Duration::from_secs(20);
 /// Keeps comparisons below 1 % of the state's time.
 const REST_PER_COST: u64 = 100;
+/// Keeps the pauses for comparisons after commands below 0.01 % of the time.
+const REST_PER_PAUSE: u64 = 10_000;
 /// The longest time for which an unfinished digest delays the next comparison. That member's disk
 /// may hang, which must not end the comparisons of the others.
 const DIGEST_WAIT_MAX: Duration = Duration::from_secs(600);
+
+/// Why a comparison is due. The more urgent cause comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::server::replica) enum Cause {
+    Start,
+    Commands,
+}
 
 /// What has happened since the last comparison.
 #[derive(Default)]
@@ -32,16 +44,14 @@ pub(in crate::server::replica) struct Schedule {
     pub(super) start: Start,
     /// Whether this node had caught up at the last review.
     is_ready: bool,
-    /// Since when some member is known to wait for the comparison after its start.
-    start_due_since: Option<Instant>,
     /// The count of [`changes`] at the last comparison.
     changes_compared: u64,
     /// When a later change was first noticed.
     changed_at: Option<Instant>,
-    /// On a host: this group's offset from the others.
-    stagger: Duration,
-    /// When this node is to propose the next comparison, as of the last review.
-    pub(in crate::server::replica) due: Option<Instant>,
+    /// When and why this node is to propose the next comparison, as of the last review.
+    pub(in crate::server::replica) due: Option<(Instant, Cause)>,
+    /// Whether a comparison that is due has to wait for its host.
+    pub(in crate::server::replica) awaits_turn: bool,
 }
 
 /// How often the state has changed since the node started.
@@ -50,11 +60,10 @@ const fn changes(env: &Env) -> u64 {
 }
 
 impl Schedule {
-    /// Offsets this group from the others of its host, by the number of its slot.
-    pub(in crate::server::replica) const fn stagger(&mut self, slot: u32) {
-        // Reversing the bits spreads consecutive numbers evenly, however few they are.
-        let parts = (slot.reverse_bits() >> 16) as u64;
-        self.stagger = STAGGER_MAX.saturating_mul(parts).saturating_div(1 << 16);
+    /// Why a comparison is due now, if one is.
+    pub(in crate::server::replica) fn cause(&self, env: &Env) -> Option<Cause> {
+        let (at, cause) = self.due?;
+        (at <= env.now).then_some(cause)
     }
 
     /// The stage of this node's start, as the members get it. They do not wait for a member that
@@ -86,7 +95,6 @@ impl Schedule {
     pub(super) fn note_round(&mut self, env: &Env) {
         self.changes_compared = changes(env);
         self.changed_at = None;
-        self.start_due_since = None;
         self.due = None;
         if self.start != Start::Compared {
             self.start = Start::Comparing;
@@ -108,7 +116,7 @@ impl Verifier {
             summary.is_none_or(|it| it.announcement.is_some_and(|it| it.is_automatic))
         };
         env.compares_by_itself()
-            && (raft.others().next().is_some() || self.divergence.is_suspect)
+            && (raft.others().next().is_some() || self.divergence.is_suspect())
             && raft.others().all(takes_part)
     }
 
@@ -120,32 +128,34 @@ impl Verifier {
         env.announcement(node).map(|announced| announced.start)
     }
 
-    /// When the group has rested after its last comparison.
-    fn rested_at(&self, env: &Env, raft: &Consensus) -> Instant {
-        let costs = raft.others().filter_map(|node| {
-            let digest = env.summaries.latest(node)?.announcement?.digest?;
-            Some(Duration::from_micros(digest.cost_micros))
-        });
-        let cost = costs.fold(self.cost, Duration::max);
-        let attempts = u64::from(self.round.retries) + 1;
-        let mut rest = cost.saturating_mul(REST_PER_COST * attempts);
-
-        // The cost of an unfinished digest is not known yet.
-        let is_digesting = |node| env.summary(node).is_some_and(|it| it.is_digesting);
-        if self.is_digesting() || raft.others().any(is_digesting) {
-            rest = rest.max(DIGEST_WAIT_MAX);
-        }
-        self.round.began.saturating_add(rest)
+    /// Whether `ok_to_stop` waits for the comparison after a start. It does not wait for the scan
+    /// of a database, which could hold up each step of a rollout for hours.
+    pub(super) fn delays_stops(&self, env: &Env) -> bool {
+        !(env.format.is_compared_as_stream() && self.divergence.applied_at_start.is_some())
     }
 
-    /// Returns when this node is to propose a comparison, if at all. `is_asked` says whether it has
-    /// an open call of `ok_to_stop`.
+    /// The highest `part` of any member's latest cost, for all attempts of the latest round.
+    fn highest(&self, env: &Env, raft: &Consensus, part: fn(Cost) -> u64) -> Duration {
+        let cost_of = |node| Some(env.summaries.latest(node)?.announcement?.digest?.cost);
+        let costs = raft.others().filter_map(cost_of).map(part);
+        let micros = costs.fold(part(self.cost), u64::max);
+        Duration::from_micros(micros).saturating_mul(u64::from(self.round.retries) + 1)
+    }
+
+    /// The rest that the time for the latest comparison calls for.
+    pub(in crate::server::replica) fn rest(&self, env: &Env, raft: &Consensus) -> Duration {
+        let total = self.highest(env, raft, |cost| cost.total_micros);
+        total.saturating_mul(REST_PER_COST)
+    }
+
+    /// Returns when and why this node is to propose a comparison, if at all. `is_asked` says whether
+    /// a call of `ok_to_stop` waits for one.
     pub(super) fn next_comparison(
-        &mut self,
+        &self,
         env: &Env,
         raft: &Consensus,
         is_asked: bool,
-    ) -> Option<Instant> {
+    ) -> Option<(Instant, Cause)> {
         // A member that has not reached the last entry is still going to take part in that round.
         let has_missed_round = |node| {
             let summary = env.summary(node);
@@ -153,24 +163,32 @@ impl Verifier {
         };
         let is_due = |node| self.start_of(env, node) == Some(Start::Due) && has_missed_round(node);
         let is_start_due = raft.nodes().any(is_due);
-        let since = self.schedule.start_due_since.unwrap_or(env.now);
-        self.schedule.start_due_since = is_start_due.then_some(since);
 
         if !self.is_automatic(env, raft) {
             return None;
         }
         // However cheap a comparison is, a member that keeps missing them must not flood the log.
-        let soonest = self.round.began.saturating_add(env.election_min);
+        // A member that still computes a digest would have to defer another.
+        let is_digesting = |node| env.summary(node).is_some_and(|it| it.is_digesting);
+        let rest_min = if self.is_digesting() || raft.others().any(is_digesting) {
+            DIGEST_WAIT_MAX
+        } else {
+            env.election_min
+        };
+        let after = |rest: Duration| self.round.began.saturating_add(rest.max(rest_min));
         if is_start_due && is_asked {
-            return Some(soonest);
+            return Some((after(Duration::ZERO), Cause::Start));
         }
 
-        let schedule = &self.schedule;
-        let after_start = is_start_due.then(|| since.saturating_add(schedule.stagger));
-        let delay = PERIOD.saturating_sub(schedule.stagger);
-        let after_change = schedule.changed_at.map(|at| at.saturating_add(delay));
-        let wanted = after_start.into_iter().chain(after_change).min();
-        let wanted = wanted.filter(|_| raft.is_leader())?;
-        Some(wanted.max(soonest).max(self.rested_at(env, raft)))
+        let rested = after(self.rest(env, raft));
+        let next = if is_start_due {
+            (rested, Cause::Start)
+        } else {
+            let pause = self.highest(env, raft, |cost| cost.pause_micros);
+            let rested = rested.max(after(pause.saturating_mul(REST_PER_PAUSE)));
+            let wanted = self.schedule.changed_at?.saturating_add(PERIOD);
+            (wanted.max(rested), Cause::Commands)
+        };
+        raft.is_leader().then_some(next)
     }
 }

@@ -419,8 +419,9 @@ fn a_hidden_field_is_found_behind_an_alias_of_the_same_name() {
 
 #[test]
 fn a_snapshot_that_is_too_long_to_be_searched_is_read_whole() {
-    let state = (json!({"type": "A"}), "a".repeat(SEARCHED_BYTES_MAX), 7);
-    let snapshot = SnapshotReader::from_bytes(0, encoded(&state));
+    let state = (json!({"type": "A"}), "a".repeat(100), 7);
+    let mut snapshot = SnapshotReader::from_bytes(0, encoded(&state));
+    snapshot.searched_bytes_max = 50;
     assert!(<(Value, String, u8) as Frozen>::read(snapshot).unwrap() == state);
 }
 
