@@ -90,13 +90,17 @@ impl Agent {
 
     /// Fetches the current view, caches it and returns it.
     pub async fn refresh(&self) -> Result<Arc<View>> {
-        let new = take!(QueryResult::View, self.query(Query::View).await?);
+        Ok(self.cache(take!(QueryResult::View, self.query(Query::View).await?)))
+    }
+
+    /// Caches a view, and returns the newest one.
+    pub fn cache(&self, new: View) -> Arc<View> {
         let mut view = lock(&self.view);
         // Concurrent refreshes may finish out of order, and the cache must not go back.
         if new.index >= view.index {
             *view = Arc::new(new);
         }
-        Ok(Arc::clone(&view))
+        Arc::clone(&view)
     }
 
     /// Reads the metadata linearizably.

@@ -5,6 +5,7 @@ mod bodies;
 mod chunk_files;
 mod clients;
 mod directories;
+mod divergence;
 mod faults;
 mod formats;
 mod limits;

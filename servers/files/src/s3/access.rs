@@ -64,7 +64,11 @@ impl S3Auth for Api {
             .filter(|view| view.keys.contains_key(id))
         {
             Some(view) => view,
-            None => self.0.refresh().await?,
+            None => match self.0.io.disputed_metadata().await {
+                // The operator needs a backup now. Any request that reads the metadata fails.
+                Some(metadata) => self.0.agent.cache(metadata.view),
+                None => self.0.refresh().await?,
+            },
         };
         let key = view.keys.get(id).ok_or_else(unknown_key)?;
         Ok(key.secret.as_str().into())

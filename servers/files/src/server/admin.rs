@@ -293,7 +293,8 @@ fn status(cluster: u64, metadata: &Metadata, raft: &raft_driver::server::Status)
 
 /// Streams a backup of the metadata, by way of a temporary file.
 async fn backup(node: &Node) -> anyhow::Result<Body> {
-    if node.io.metadata().await?.cluster.is_none() {
+    let is_disputed = node.io.disputed_metadata().await.is_some();
+    if !is_disputed && node.io.metadata().await?.cluster.is_none() {
         // Store the cluster's id, so that the backup says which cluster it belongs to. During a
         // rolling upgrade this is refused, and the backup has no id.
         let _ = node.agent.change(Change::Identify(node.cluster)).await;

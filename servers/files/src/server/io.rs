@@ -105,6 +105,14 @@ impl Io {
         })
     }
 
+    /// This server's own metadata, if the members' copies differ without a majority. No read works
+    /// then, and no command changes it.
+    pub(crate) async fn disputed_metadata(&self) -> Option<Metadata> {
+        let is_split = |raft: &Handle<_>| raft.status().waiting == Some(Waiting::StatesDiffer);
+        let raft = self.raft().filter(is_split)?;
+        raft.inspect(Metadata::clone).await.ok()
+    }
+
     /// A linearizable snapshot of the metadata. It is cheap, because the large maps are shared.
     pub(crate) async fn metadata(&self) -> Result<Metadata> {
         Ok(self.member()?.read(Metadata::clone).await?)
