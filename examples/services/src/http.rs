@@ -81,6 +81,24 @@ impl Consistency {
             false => node.read(look),
         }
     }
+
+    /// Reads a database. Commands wait only for `begin`, which may open a read transaction, and not
+    /// while `query` reads the disk.
+    pub async fn query<S: StateMachine, V: Send + 'static, T: Send + 'static, E>(
+        self,
+        node: &Handle<S>,
+        begin: impl FnOnce(&S) -> V + Send + 'static,
+        query: impl FnOnce(V) -> Result<T, E> + Send + 'static,
+    ) -> Reply<T>
+    where
+        E: ToString + Send + 'static,
+    {
+        let view = self.read(node, begin).await?;
+        let result = tokio::task::spawn_blocking(|| query(view)).await;
+        let failed = StatusCode::INTERNAL_SERVER_ERROR;
+        let result = result.map_err(|panic| Failure::new(failed, panic))?;
+        result.map_err(|error| Failure::new(failed, error))
+    }
 }
 
 /// Any web page can make a browser send a POST to loopback, and such a request has an `Origin`.

@@ -1,8 +1,6 @@
 //! A replicated key-value service whose state lives in redb, and so may be larger than memory.
 
 mod file;
-#[cfg(test)]
-mod migration_tests;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -21,7 +19,7 @@ use redb::ReadableTable as _;
 use serde::Deserialize;
 use services::{Consistency, Failure, Options, Reply, Routes};
 
-use store::{Command, Store, View};
+use store::{Command, Store};
 
 const KEY_BYTES_MAX: usize = 256;
 const VALUE_BYTES_MAX: usize = 1 << 20;
@@ -48,8 +46,8 @@ async fn delete(node: Node, Path(key): Path<String>, headers: HeaderMap) -> Repl
 }
 
 async fn read(node: Node, Path(key): Path<String>, how: Query<Consistency>) -> Reply<Vec<u8>> {
-    let value = look(&node, how.0, move |view| {
-        Ok(view.get(key.as_str())?.map(|value| value.value().to_vec()))
+    let value = how.query(&node, Store::view, move |view| -> file::Result<_> {
+        Ok(view?.get(key.as_str())?.map(|value| value.value().to_vec()))
     });
     value.await?.ok_or_else(missing)
 }
@@ -61,26 +59,14 @@ struct Page {
 }
 
 async fn list(node: Node, page: Query<Page>, how: Query<Consistency>) -> Reply<Json<Vec<String>>> {
-    let keys = look(&node, how.0, move |view| {
+    let keys = how.query(&node, Store::view, move |view| -> file::Result<_> {
+        let view = view?;
         let after = Bound::Excluded(page.after.as_str());
         let entries = view.range((after, Bound::Unbounded))?;
         let keys = entries.map(|entry| Ok(entry?.0.value().to_owned()));
         keys.take(KEYS_PER_PAGE).collect()
     });
     Ok(Json(keys.await?))
-}
-
-/// Commands wait only while the read transaction begins, and not while `query` reads the disk.
-async fn look<T: Send + 'static>(
-    node: &Handle<Store>,
-    how: Consistency,
-    query: impl FnOnce(View) -> file::Result<T> + Send + 'static,
-) -> Reply<T> {
-    let view = how.read(node, Store::view).await?;
-    let result = tokio::task::spawn_blocking(|| query(view?)).await;
-    let failed = StatusCode::INTERNAL_SERVER_ERROR;
-    let result = result.map_err(|panic| Failure::new(failed, panic))?;
-    result.map_err(|error| Failure::new(failed, error))
 }
 
 fn missing() -> Failure {

@@ -3,9 +3,6 @@
 //! The Raft log makes a command durable, so a batch of them is one transaction without a sync.
 //! After a crash redb is back at its last durable commit. The applied index is in the same
 //! transactions as the data, so it tells the node which commands to apply again.
-//!
-//! The file also stores the lowest `VERSION` that can use it. A program that is rolled back would
-//! otherwise create the tables that a later one has renamed, and serve them empty.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
@@ -24,12 +21,6 @@ use crate::file::{self, Result};
 const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
 const APPLIED: TableDefinition<'_, (), u64> = TableDefinition::new("applied");
 const OWNER: TableDefinition<'_, (), u64> = TableDefinition::new("owner");
-/// Every release must keep this table's name and type.
-const USABLE_FROM: TableDefinition<'_, (), u8> = TableDefinition::new("usable_from");
-
-/// The lowest `VERSION` that can use the tables as this program leaves them. A migration that does
-/// more than add must raise it, so it cannot be part of a rollout under `hold_version`.
-const VERSION_MIN: u8 = 0;
 
 /// The values at one moment. Later commands do not change it.
 pub(crate) type View = ReadOnlyTable<&'static str, &'static [u8]>;
@@ -67,9 +58,10 @@ impl Store {
         let open = || {
             let (database, _lock) = file::open(&path)?;
             let transaction = begin_durable(&database)?;
-            check_version(&transaction, Self::VERSION, VERSION_MIN)?;
-            // A migration goes here, so that it is committed together with its `VERSION_MIN`.
-            transaction.open_table(VALUES)?;
+            // A later release may rename this table, so only a new file gets it.
+            if transaction.list_tables()?.next().is_none() {
+                transaction.open_table(VALUES)?;
+            }
             let number = |table: TableDefinition<'_, (), u64>| -> Result<_> {
                 Ok(transaction.open_table(table)?.get(())?.map(|it| it.value()))
             };
@@ -146,7 +138,7 @@ impl StateMachine for Store {
 
     fn freeze(&self) -> Streamed {
         let (view, applied, path) = (self.view(), self.applied, self.path.clone());
-        Streamed::new(move |out| {
+        Streamed::canonical(move |out| {
             let exported = view.and_then(|view| export(&view, applied, out));
             exported.map_err(|error| match error {
                 // Only `out` is written, and the node has to see that its disk is full.
@@ -185,27 +177,6 @@ impl StateMachine for Store {
         let synced = begin_durable(&self.database).and_then(|it| Ok(it.commit()?));
         synced.map_err(|error| file::explain(&self.path, error))
     }
-}
-
-/// Refuses a file that a program of this `version` cannot use. Otherwise it stores that programs
-/// below `version_min` cannot use it any more. A file without that number suits all versions.
-pub(crate) fn check_version(
-    transaction: &WriteTransaction,
-    version: u8,
-    version_min: u8,
-) -> Result<()> {
-    let mut table = transaction.open_table(USABLE_FROM)?;
-    let stored = table.get(())?.map_or(0, |it| it.value());
-    if stored > version {
-        let why = format!(
-            "it was migrated for version {stored} of the state machine, and this program has \
-             version {version}; start the newer program, or start this one with an empty directory \
-             while a member of its version leads"
-        );
-        return Err(io::Error::other(why).into());
-    }
-    table.insert((), stored.max(version_min))?;
-    Ok(())
 }
 
 /// With one phase, redb takes damage to its last commit for a torn write, and silently goes back
@@ -275,4 +246,35 @@ fn a_restore_is_all_or_nothing_and_a_frozen_state_ignores_later_commands() {
     let store = Store::open(directory.path()).unwrap();
     assert_eq!(summary(&store), (2, 2));
     assert_eq!(store.owner(), Some(GroupId::new(7)));
+}
+
+#[test]
+fn the_file_of_an_earlier_release_opens_whole() {
+    let directory = tempfile::tempdir().unwrap();
+    let write = || -> Result<()> {
+        let database = Database::create(directory.path().join("state.redb"))?;
+        let transaction = database.begin_write()?;
+        let values = TableDefinition::<&str, &[u8]>::new("values");
+        transaction.open_table(values)?.insert("a", &b"value"[..])?;
+        for (name, number) in [("applied", 5), ("owner", 7)] {
+            let table = TableDefinition::<(), u64>::new(name);
+            transaction.open_table(table)?.insert((), number)?;
+        }
+        // Releases 8 and 9 have written this table too.
+        let unused = TableDefinition::<(), u8>::new("usable_from");
+        transaction.open_table(unused)?.insert((), 0)?;
+        Ok(transaction.commit()?)
+    };
+    write().unwrap();
+    let store = Store::open(directory.path()).unwrap();
+    let value = store
+        .view()
+        .unwrap()
+        .get("a")
+        .unwrap()
+        .unwrap()
+        .value()
+        .to_vec();
+    assert_eq!((value, store.applied), (b"value".into(), 5));
+    assert_eq!(store.owner, Some(GroupId::new(7)));
 }
