@@ -14,26 +14,29 @@ use rusqlite::{Connection, Result, params_from_iter};
 
 use crate::guard::{BYTES_MAX, refusal};
 
-/// Each function of the time, SQLite's own function for it, and the position of its time value.
-const TIMES: [(&str, &str, usize); 10] = [
-    ("date", "date", 0),
-    ("time", "time", 0),
-    ("datetime", "datetime", 0),
-    ("julianday", "julianday", 0),
-    ("unixepoch", "unixepoch", 0),
-    ("timediff", "timediff", 0),
-    ("strftime", "strftime", 1),
-    ("current_date", "date", 0),
-    ("current_time", "time", 0),
-    ("current_timestamp", "datetime", 0),
+/// Each function of the time, its number of arguments, and SQLite's own function for it. With
+/// another number than SQLite's, a client could store a schema that no plain connection opens.
+const TIMES: [(&str, i32, &str); 10] = [
+    ("date", ANY, "date"),
+    ("time", ANY, "time"),
+    ("datetime", ANY, "datetime"),
+    ("julianday", ANY, "julianday"),
+    ("unixepoch", ANY, "unixepoch"),
+    ("strftime", ANY, "strftime"),
+    ("timediff", 2, "timediff"),
+    ("current_date", 0, "date"),
+    ("current_time", 0, "time"),
+    ("current_timestamp", 0, "datetime"),
 ];
+const ANY: i32 = -1;
 /// These describe the process.
-const LOCAL: [&str; 5] = [
-    "total_changes",
-    "sqlite_version",
-    "sqlite_source_id",
-    "sqlite_compileoption_get",
-    "sqlite_compileoption_used",
+const LOCAL: [(&str, i32); 6] = [
+    ("total_changes", 0),
+    ("sqlite_version", 0),
+    ("sqlite_source_id", 0),
+    ("fts5_source_id", 0),
+    ("sqlite_compileoption_get", 1),
+    ("sqlite_compileoption_used", 1),
 ];
 
 /// What the functions know of the current command.
@@ -91,14 +94,18 @@ pub(crate) fn replace(connection: &Connection) -> Result<Arc<Inputs>> {
     let own = Arc::clone(&inputs);
     connection.create_scalar_function("randomblob", 1, flags, move |arguments| {
         // SQLite refuses a result above the limit.
-        let len = arguments.get::<i64>(0)?.clamp(1, i64::from(BYTES_MAX) + 1);
+        let len = arguments
+            .get::<f64>(0)?
+            .clamp(1.0, f64::from(BYTES_MAX + 1));
         let words = std::iter::repeat_with(|| own.draw().to_le_bytes());
         Ok(Vec::from_iter(words.flatten().take(len as usize)))
     })?;
 
-    for (name, builtin, position) in TIMES {
+    for (name, count, builtin) in TIMES {
+        // Where the time is among the arguments.
+        let position = usize::from(name == "strftime");
         let (own, plain) = (Arc::clone(&inputs), Connection::open_in_memory()?);
-        connection.create_scalar_function(name, -1, flags, move |arguments| {
+        connection.create_scalar_function(name, count, flags, move |arguments| {
             let values = (0..arguments.len()).map(|index| arguments.get(index));
             let mut values = values.collect::<Result<Vec<Value>>>()?;
             if values.len() == position {
@@ -128,11 +135,11 @@ pub(crate) fn replace(connection: &Connection) -> Result<Arc<Inputs>> {
             call(&plain, builtin, values, own.unix_millis.load(Relaxed))
         })?;
     }
-    for name in LOCAL {
+    for (name, count) in LOCAL {
         let refuse = move |_: &mut rusqlite::functions::Context<'_>| -> Result<Value> {
             Err(refusal(format!("{name}() differs between members")))
         };
-        connection.create_scalar_function(name, -1, flags, refuse)?;
+        connection.create_scalar_function(name, count, flags, refuse)?;
     }
     Ok(inputs)
 }

@@ -5,9 +5,10 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use rusqlite::fallible_iterator::FallibleIterator as _;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
-use rusqlite::{Connection, Error, ErrorCode, Result, StatementStatus, params_from_iter};
+use rusqlite::{Batch, Connection, Error, ErrorCode, Result, StatementStatus, params_from_iter};
 
 use crate::statement::{Answer, Rows, Statement, from_json, to_json};
 
@@ -67,13 +68,9 @@ fn authorize(watch: &mut Watch, context: AuthContext<'_>) -> Authorization {
         } => {
             return Authorization::Ignore;
         }
-        // SQLite reports a counter that has run out as a full disk.
-        Insert {
+        // SQLite reports an `AUTOINCREMENT` that has run out as a full disk, which stops the node.
+        CreateTable {
             table_name: "sqlite_sequence",
-        }
-        | Update {
-            table_name: "sqlite_sequence",
-            column_name: "seq",
         } => false,
         Insert { table_name } => is_open(table_name) && context.database_name != Some("temp"),
         Read { table_name, .. }
@@ -86,8 +83,13 @@ fn authorize(watch: &mut Watch, context: AuthContext<'_>) -> Authorization {
         | DropIndex { table_name, .. }
         | CreateTrigger { table_name, .. }
         | DropTrigger { table_name, .. } => is_open(table_name),
-        Select | Recursive | Function { .. } | Reindex { .. } => true,
-        CreateView { .. } | DropView { .. } => true,
+        Select | Recursive | Reindex { .. } | CreateView { .. } | DropView { .. } => true,
+        // These give and take addresses in memory.
+        Function { function_name } => !function_name.starts_with("fts"),
+        Pragma {
+            pragma_name: "table_info" | "index_list" | "foreign_key_list",
+            ..
+        } => true,
         // `ALTER TABLE` checks the existing rows with it.
         Pragma { pragma_name, .. } => pragma_name == "quick_check" && watch.has_changed_table,
         _ => false,
@@ -149,7 +151,17 @@ impl Guarded {
             let why = format!("it takes more than {} steps; split it", self.steps_max);
             return Ok(Err(why));
         }
+        if results.is_ok() && watch.has_changed_table && self.refers_to_node()? {
+            return Ok(Err("a foreign key cannot refer to `_node`".into()));
+        }
         results.map_or_else(|error| answer_of(error).map(Err), |all| Ok(Ok(all)))
+    }
+
+    /// Such a key would make the node's own statements fail, or run the triggers of clients.
+    fn refers_to_node(&self) -> Result<bool> {
+        let sql = "SELECT 1 FROM sqlite_schema AS s, pragma_foreign_key_list(s.name) AS k
+                   WHERE s.type = 'table' AND k.\"table\" = '_node' COLLATE NOCASE";
+        self.connection.prepare(sql)?.exists([])
     }
 
     fn run_one(&self, statement: &Statement, usage: &mut Usage) -> Result<Rows> {
@@ -159,14 +171,22 @@ impl Guarded {
         let parameters = parameters.ok_or_else(|| refusal(why))?;
 
         // A cached statement would skip the authorizer, and count steps for being prepared again.
-        let mut prepared = self.connection.prepare(&statement.sql)?;
+        // `Connection::prepare` would recurse through all statements of a long text.
+        let mut all = Batch::new(&self.connection, &statement.sql);
+        let (Some(mut prepared), None) = (all.next()?, all.next()?) else {
+            return Err(refusal("`sql` must have exactly one statement"));
+        };
         let says = |word| statement.sql.to_ascii_lowercase().contains(word);
         if lock(&self.watch).has_changed_table && says("initially") && says("deferred") {
             let why = "a deferred constraint would fail the transactions of other clients too";
             return Err(refusal(why));
         }
-        if self.connection.is_readonly("main")? && !prepared.readonly() {
-            return Err(refusal("a query cannot write; use /execute"));
+        match self.connection.is_readonly("main")? {
+            true if !prepared.readonly() => {
+                return Err(refusal("a query cannot write; use /execute"));
+            }
+            false if prepared.is_explain() > 0 => return Err(refusal("send EXPLAIN to /query")),
+            _ => {}
         }
 
         let changes_before = self.connection.total_changes();
@@ -196,11 +216,12 @@ impl Guarded {
 }
 
 /// The text of an error that every member gets for the same statement. Any other is passed on.
-pub(crate) fn answer_of(error: Error) -> Result<String> {
+fn answer_of(error: Error) -> Result<String> {
     use ErrorCode::*;
     match error.sqlite_error_code() {
         Some(AuthorizationForStatementDenied) => Ok(format!(
-            "{error}; a statement may use only the clients' tables, indexes, views and triggers"
+            "{error}; a statement may use only the clients' tables, indexes, views and triggers, and \
+             no AUTOINCREMENT"
         )),
         None | Some(Unknown | ConstraintViolation | TypeMismatch | TooBig) => Ok(error.to_string()),
         Some(ParameterOutOfRange | OperationInterrupted) => Ok(error.to_string()),

@@ -91,23 +91,26 @@ pub(crate) fn restore(directory: &Path, snapshot: Streamed, to: &mut Connection)
     copy(&file.map_err(foreign)?, to).map_err(explain)
 }
 
+/// A query for each of the clients' tables. Without an index, its rows come in the order of their
+/// keys. Generated columns are left out, because computing one may fail.
+const SCANS: &str = r#"
+    SELECT format('SELECT %s%s FROM "%w" NOT INDEXED', iif(wr, '', '_rowid_, '), (
+        SELECT group_concat(format('"%w"', c.name) ORDER BY cid) FROM pragma_table_info(t.name) AS c
+    ), name)
+    FROM pragma_table_list AS t
+    WHERE schema = 'main' AND type = 'table' AND name NOT IN ('_node', 'sqlite_schema')
+    ORDER BY name"#;
+
 fn digest(view: &Connection, out: &mut dyn Write) -> io::Result<()> {
-    let sql = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name != '_node' ORDER BY 1";
-    let mut tables = view.prepare(sql).map_err(explain)?;
     write_rows(
         view,
         "SELECT name, sql FROM sqlite_schema ORDER BY 1, 2",
         out,
     )?;
-    for table in tables
-        .query_map([], |row| row.get::<_, String>(0))
-        .map_err(explain)?
-    {
-        // Without an index, the rows come in the order of their keys.
-        let table = table.map_err(explain)?.replace('"', "\"\"");
-        write_rows(view, &format!("SELECT * FROM \"{table}\" NOT INDEXED"), out)?;
-    }
-    Ok(())
+    let mut scans = view.prepare(SCANS).map_err(explain)?;
+    let scans = scans.query_map([], |row| row.get::<_, String>(0));
+    let mut scans = scans.map_err(explain)?;
+    scans.try_for_each(|sql| write_rows(view, &sql.map_err(explain)?, out))
 }
 
 /// Writes the type, the length and the bytes of each value, and a zero at the end.

@@ -15,7 +15,7 @@ use rusqlite::{Connection, Error, ErrorCode, OptionalExtension as _, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::functions::{self, Inputs};
-use crate::guard::{Guarded, answer_of};
+use crate::guard::Guarded;
 use crate::snapshot;
 use crate::statement::{Answer, Statement};
 
@@ -169,15 +169,9 @@ impl<const VERSION: u8> Store<VERSION> {
         store(connection, APPLIED, context.index)?;
         self.inputs.set(context);
         self.control("SAVEPOINT command")?;
-        let mut answer = self.database.run(statements)?;
+        let answer = self.database.run(statements)?;
         if connection.is_autocommit() {
             return Ok(answer);
-        }
-        // A foreign key to the node's table could make this fail for good.
-        if answer.is_ok()
-            && let Err(error) = store(connection, APPLIED, context.index)
-        {
-            answer = Err(answer_of(error)?);
         }
         if answer.is_err() {
             self.control("ROLLBACK TO command")?;

@@ -60,9 +60,6 @@ impl Alone {
 fn a_statement_reaches_no_other_file_no_table_of_the_node_and_no_other_command() {
     let mut alone = Alone::new();
     let other = alone.directory.path().join("other");
-    alone
-        .run(&["CREATE TABLE a (k INTEGER PRIMARY KEY AUTOINCREMENT)"])
-        .unwrap();
     for sql in [
         &format!("ATTACH '{}' AS other", other.display()),
         &format!("VACUUM INTO '{}'", other.display()),
@@ -88,8 +85,12 @@ fn a_statement_reaches_no_other_file_no_table_of_the_node_and_no_other_command()
         "CREATE VIRTUAL TABLE x USING fts5 (y)",
         "ANALYZE",
         "INSERT INTO t VALUES (9223372036854775807, 0), (NULL, 0)",
-        "INSERT INTO a VALUES (9223372036854775807), (NULL)",
-        "INSERT INTO sqlite_sequence VALUES ('a', 9223372036854775807)",
+        "CREATE TABLE a (k INTEGER PRIMARY KEY AUTOINCREMENT)",
+        "CREATE TABLE a (k CHECK (timediff(k) > 0))",
+        "ALTER TABLE t ADD COLUMN x AS (0) REFERENCES _node (id) ON DELETE CASCADE",
+        "SELECT fts3_tokenizer('simple')",
+        "EXPLAIN SELECT 1",
+        &"SELECT 1;".repeat(60_000),
         "SELECT total_changes()",
         "SELECT sqlite_version()",
         "SELECT datetime('now', 'LocalTime')",
@@ -110,7 +111,7 @@ fn a_statement_reaches_no_other_file_no_table_of_the_node_and_no_other_command()
 #[test]
 fn ordinary_changes_of_the_schema_are_allowed() {
     let answer = Alone::new().run(&[
-        "CREATE TABLE s (k INTEGER PRIMARY KEY AUTOINCREMENT, v TEXT REFERENCES t) STRICT",
+        "CREATE TABLE s (k INTEGER PRIMARY KEY, v TEXT REFERENCES t) STRICT",
         "INSERT INTO s DEFAULT VALUES",
         "ALTER TABLE s ADD COLUMN w INTEGER CHECK (w > 0)",
         "CREATE INDEX i ON s (v)",
@@ -118,6 +119,7 @@ fn ordinary_changes_of_the_schema_are_allowed() {
         "CREATE TRIGGER g AFTER INSERT ON s BEGIN DELETE FROM t; END",
         "ALTER TABLE s RENAME TO r",
         "ALTER TABLE r DROP COLUMN w",
+        "SELECT randomblob(4.0) FROM pragma_table_info('r')",
         "DROP VIEW w",
         "DROP TABLE r",
         "SELECT name, rootpage FROM sqlite_schema WHERE name = 't'",
@@ -180,12 +182,32 @@ fn a_snapshot_is_an_ordinary_file_without_the_owner_and_later_commands() {
 }
 
 #[test]
+fn a_member_with_another_row_is_outvoted() {
+    let root = tempfile::tempdir().unwrap();
+    let mut cluster = raft_driver::testing::Cluster::new(3, open::<1>(root.path()));
+    let insert = cluster
+        .handle(3)
+        .execute(&transaction(&["INSERT INTO notes VALUES (1, 'a')"]));
+    cluster.block_on(insert).unwrap().unwrap();
+    let intruder = Connection::open(root.path().join("3/state.sqlite")).unwrap();
+    intruder.execute("UPDATE notes SET text = 'b'", []).unwrap();
+    cluster.block_on(cluster.handle(1).verify()).unwrap();
+    cluster.run_for(SECOND);
+    assert_eq!(cluster.running(), [1, 2]);
+}
+
+#[test]
 fn batches_and_snapshots_agree_with_single_commands() {
     let commands = [
         &["CREATE TABLE t (k INTEGER PRIMARY KEY, v DEFAULT current_timestamp)"][..],
         &["INSERT INTO t (k) VALUES (1)"],
         &["INSERT INTO t VALUES (2, random()) RETURNING v"],
         &["INSERT OR ROLLBACK INTO t VALUES (1, 0)"],
+        &[
+            "CREATE TABLE \"a\"\"b\" (k PRIMARY KEY) WITHOUT ROWID",
+            "CREATE TABLE j AS SELECT 'oops' AS v",
+            "ALTER TABLE j ADD COLUMN g AS (v ->> '$.a')",
+        ],
         &["SELECT last_insert_rowid(), changes()"],
         &["INSERT INTO notes (text) VALUES (hex(randomblob(4)))"],
         &[RUNAWAY],

@@ -51,6 +51,7 @@ async fn disputed_metadata_is_not_served_and_can_be_backed_up_and_recovered() ->
     cluster
         .until(async || cluster.run("backup saved").await)
         .await?;
+    cluster.run("status --json").await?;
     assert!(get(&cluster.servers[&1], "key").await.is_err());
 
     for source in ["", " --from saved"] {

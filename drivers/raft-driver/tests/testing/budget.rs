@@ -178,3 +178,18 @@ fn a_member_freezes_no_second_state_for_a_comparison_while_it_hashes_one() {
     }
     assert_eq!(frozen_max(&mut cluster, 1), 1);
 }
+
+#[test]
+fn snapshots_that_follow_each_other_do_not_prevent_a_backup() {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = Settings::new().snapshot_log_bytes_min(1);
+    let mut cluster = Cluster::with_settings(1, settings, 0, |_| Counted::default());
+    cluster.delay_jobs(1, "save", SECOND / 2);
+    let (node, mut backup) = (cluster.handle(1), None);
+    for _ in 0..50 {
+        cluster.block_on(node.execute(&0)).unwrap();
+        backup.get_or_insert_with(|| node.backup(directory.path().join("a")));
+        cluster.run_for(SECOND / 10);
+    }
+    assert!(backup.unwrap().is_finished());
+}

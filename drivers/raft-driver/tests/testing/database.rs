@@ -323,3 +323,22 @@ fn a_shutdown_makes_no_checkpoint_that_would_end_a_rollback_and_waits_for_no_slo
         Err(Error::AnswerLost)
     );
 }
+
+#[test]
+fn a_member_that_has_stopped_first_catches_up_from_the_log_after_an_orderly_restart_of_all() {
+    let (mut cluster, _) = start::<0>(3, Settings::new());
+    for id in 1..=3 {
+        let node = cluster.handle(id);
+        if id < 3 {
+            cluster
+                .block_on(node.execute_once([id as u8], &id))
+                .unwrap();
+        }
+        cluster.run_for(SECOND / 2);
+        cluster.block_on(node.shutdown()).unwrap();
+    }
+    (1..=3).for_each(|id| cluster.restart(id));
+    assert_eq!(cluster.assert_converged_by(Database::rows), [1, 2]);
+    assert!(cluster.handle(3).status().snapshot_index > 0);
+    assert_eq!(cluster.handle(1).status().counters.snapshots_installed, 0);
+}

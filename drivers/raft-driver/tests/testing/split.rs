@@ -138,3 +138,14 @@ fn two_members_go_on_while_the_third_has_not_reported() {
     cluster.block_on(cluster.handle(1).verify()).unwrap();
     execute(&mut cluster, 1);
 }
+
+#[test]
+fn a_member_that_was_outvoted_before_does_not_keep_two_others_serving_different_values() {
+    let mut cluster = split(3, |id| sum(id / 3));
+    assert_eq!(cluster.running(), [1, 2]);
+    cluster.kill(2);
+    cluster.restart(3);
+    cluster.restart_as(2, |_| sum(2));
+    cluster.run_for(5 * SECOND);
+    (1..=2).for_each(|id| assert_refuses(&mut cluster, id));
+}

@@ -132,7 +132,7 @@ pub(crate) async fn answer(node: &Node, request: AdminRequest) -> Result<Body> {
     // Requests that map to a single `Change` are executed below. All others return from their arm.
     let change = match request {
         AdminRequest::Status => {
-            let metadata = node.io.metadata().await?;
+            let metadata = node.io.metadata_for_operator().await?;
             let raft = node.io.member()?.status();
             let cluster = node.cluster;
             let status = blocking(move || status(cluster, &metadata, &raft));

@@ -113,6 +113,14 @@ impl Io {
         raft.inspect(Metadata::clone).await.ok()
     }
 
+    /// The metadata for an operator's question, which needs an answer during a dispute too.
+    pub(crate) async fn metadata_for_operator(&self) -> Result<Metadata> {
+        match self.disputed_metadata().await {
+            Some(metadata) => Ok(metadata),
+            None => self.metadata().await,
+        }
+    }
+
     /// A linearizable snapshot of the metadata. It is cheap, because the large maps are shared.
     pub(crate) async fn metadata(&self) -> Result<Metadata> {
         Ok(self.member()?.read(Metadata::clone).await?)

@@ -35,7 +35,7 @@ pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) ->
 
     // The recorded health may be out of date, so ping the servers now. Server `id` is among them,
     // because only it knows whether it would start again with its certificate files.
-    let metadata = node.io.metadata().await?;
+    let metadata = node.io.metadata_for_operator().await?;
     let answering = metadata
         .view
         .servers

@@ -1,7 +1,8 @@
 //! Lets each backup wait until no other frozen state exists, because each may be a whole copy.
 //!
-//! A snapshot that is due goes first, and so does a comparison that was deferred. A backup that is
-//! frozen later still has every command that was acknowledged before its call.
+//! A snapshot that is due goes first, and so does a comparison that was deferred. Under heavy load
+//! one is always due, so routine snapshots and backups then take turns. A backup that is frozen
+//! later still has every command that was acknowledged before its call.
 //!
 //! Writing a state may take longer than any timeout, so the deadline of a backup does not run while
 //! it waits. It fails only if the state machine hangs for as long as its timeout.
@@ -46,7 +47,10 @@ impl Replica {
         waiting.retain(|(_, reply, _)| !reply.is_done());
 
         let may_freeze = !waiting.is_empty() && self.store.may_back_up(env, &self.verifier);
-        self.store.is_backup_held_up &= !waiting.is_empty();
+        if may_freeze || waiting.is_empty() {
+            self.store.is_backup_held_up = false;
+            self.store.has_backup_waited = false;
+        }
         let Some((mut backup, reply, timeout)) = waiting.pop_front_if(|_| may_freeze) else {
             return;
         };

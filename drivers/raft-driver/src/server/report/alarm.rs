@@ -128,7 +128,7 @@ impl fmt::Display for Alarm {
                  served; see `Status::verification`, and look for a renamed field of the state, or \
                  an `apply` that is not deterministic or has changed without asking \
                  `Context::version` (a `Vec` in the order of a `HashMap` is enough); remove the \
-                 cause, then call `snapshot` at the good members and replace the others, or \
+                 cause, then call `snapshot` at a good majority and replace the others, or \
                  restore a backup",
             ),
             Alarm::WindowTooSmall(node) => write!(

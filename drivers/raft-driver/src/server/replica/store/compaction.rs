@@ -101,6 +101,7 @@ impl Store {
     ) -> bool {
         let hold = verifier.hold(env, self.is_backup_held_up);
         self.is_backup_held_up = hold == Hold::All;
+        self.has_backup_waited |= matches!(self.saving, Saving::Writing(Content::Full));
         hold == Hold::None && !self.is_held_up && !self.has_frozen_state() && self.planned.is_none()
     }
 
@@ -114,8 +115,8 @@ impl Store {
             || self.quota.is_holding();
         match hold {
             _ if self.is_backing_up() => true,
-            Hold::None => false,
-            Hold::Routine => !is_awaited,
+            Hold::None if !self.has_backup_waited => false,
+            Hold::None | Hold::Routine => !is_awaited,
             Hold::All => true,
         }
     }
