@@ -58,6 +58,7 @@ const SERVER_PARTS: &[&str] = &[
     "maintenance",
     "builder",
     "host",
+    "backup_files",
 ];
 
 /// A module, with its children in their order.

@@ -1,12 +1,11 @@
-//! The command line, and the request that it stands for.
+//! The command line.
 
-use std::io::{self, IsTerminal as _};
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
-use raft_driver::server::socket::{Operation, Request};
 
+use crate::backups::Target;
 use crate::disasters;
 use crate::exit::Exit;
 
@@ -26,7 +25,7 @@ Exit codes:
 #[command(version = format!("of release {}", raft_driver::node_io::RELEASE).leak() as &str)]
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct Arguments {
-    /// The data directory of a node or a host on this machine
+    /// The data directory of a node or a host on this machine; for `check` and `extract`, a backup
     pub(crate) directory: PathBuf,
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -36,16 +35,16 @@ pub(crate) struct Arguments {
     /// The call's deadline, such as 30s [default: the node's, and 10m while data is copied]
     #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) timeout: Option<Duration>,
+    /// Prints the result as JSON, with all fields
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
 }
 
+// The help lists the commands in this order, under the headings of the module `help`.
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// Shows the members, and why the node waits
-    Status {
-        /// Prints all fields, as JSON
-        #[arg(long)]
-        json: bool,
-    },
+    Status,
     /// Succeeds if the node serves calls
     Ready {
         /// Keeps asking for this long, also while the node starts
@@ -110,10 +109,7 @@ pub(crate) enum Command {
     /// Saves a snapshot at this node
     Snapshot,
     /// Writes a backup with all commands that were acknowledged before
-    Backup {
-        /// A file, or for a whole host a directory; `-` streams it, for a host as a tar archive
-        path: PathBuf,
-    },
+    Backup(Target),
     /// Compares the states of all members, and succeeds if they agree
     Verify,
     /// Prints the node's latest events
@@ -124,89 +120,38 @@ pub(crate) enum Command {
     },
     /// Prints the metrics, in the format of Prometheus
     Metrics,
-    /// On a host: lists the groups of the cluster
-    Groups {
-        /// Prints all fields, as JSON
-        #[arg(long)]
-        json: bool,
-    },
-    /// On a host: deletes the --group and its data
+    /// Lists the groups of the cluster
+    Groups,
+    /// Deletes the --group and its data
     Destroy,
-    /// On a host: moves a member of the --group to another host, or to the same one to repair it
+    /// Moves a member of the --group to another host, or to the same one to repair it
     Move {
         /// The host that has the member
         from: u64,
         /// The host that gets it
         to: u64,
     },
-    /// On a host: moves all members off a host
+    /// Moves all members off a host
     Drain {
         /// That host
         id: u64,
     },
-    /// On a host: spreads members and leaders evenly
+    /// Spreads members and leaders evenly
     Rebalance,
     #[command(flatten)]
     Disaster(disasters::Command),
-}
-
-impl Arguments {
-    pub(crate) fn request(&self) -> Result<Request, Exit> {
-        Ok(Request {
-            operation: self.command.operation()?,
-            group: self.group.clone(),
-            timeout: self.timeout.or(self.command.timeout()),
-        })
-    }
+    /// Verifies a backup's checksums, and prints its cluster, index, version, members and size
+    Check,
+    /// Writes the state in a backup, or in its --group, as the service has serialised it
+    Extract {
+        /// A file that does not exist yet
+        file: PathBuf,
+    },
 }
 
 impl Command {
-    fn operation(&self) -> Result<Operation, Exit> {
-        Ok(match *self {
-            Command::Status { .. } => Operation::Status,
-            Command::Ready { .. } => Operation::Ready,
-            Command::OkToStop { id, allow_outage } => Operation::OkToStop {
-                id,
-                allows_outage: allow_outage,
-            },
-            Command::Create {
-                ref kind,
-                members,
-                ref on,
-            } => Operation::Create {
-                kind: kind.clone(),
-                members,
-                hosts: on.clone(),
-            },
-            Command::Add {
-                id,
-                ref address,
-                learner,
-            } => Operation::Add {
-                id,
-                address: address.clone(),
-                is_learner: learner,
-            },
-            Command::Promote { id } => Operation::Promote(id),
-            Command::Demote { id } => Operation::Demote(id),
-            Command::Remove { id } => Operation::Remove(id),
-            Command::Transfer { id } => Operation::Transfer(id),
-            Command::Snapshot => Operation::Snapshot,
-            Command::Backup { ref path } => Operation::Backup(destination(path)?),
-            Command::Verify => Operation::Verify,
-            Command::Events { follow } => Operation::Events { follows: follow },
-            Command::Metrics => Operation::Metrics,
-            Command::Groups { .. } => Operation::Groups,
-            Command::Destroy => Operation::Destroy,
-            Command::Move { from, to } => Operation::Move { from, to },
-            Command::Drain { id } => Operation::Drain(id),
-            Command::Rebalance => Operation::Rebalance,
-            Command::Disaster(ref command) => Operation::Disaster(command.disaster()?),
-        })
-    }
-
     /// The default deadline, if it is not the node's.
-    fn timeout(&self) -> Option<Duration> {
+    pub(crate) fn timeout(&self) -> Option<Duration> {
         let copies_data = matches!(
             self,
             Command::Add { .. }
@@ -219,18 +164,18 @@ impl Command {
         );
         copies_data.then_some(COPY_TIMEOUT)
     }
-}
 
-/// The path at which the node writes a backup, or `None` for the standard output.
-fn destination(path: &Path) -> Result<Option<PathBuf>, Exit> {
-    if path != Path::new("-") {
-        absolute(path).map(Some)
-    } else if io::stdout().is_terminal() {
-        let why = "a backup is not written to a terminal; redirect the output, and with `kubectl \
-                   exec` or `docker exec` leave out `-t`";
-        Err(Exit::Usage(why.into()))
-    } else {
-        Ok(None)
+    /// Whether the command is of no use unless its result is printed.
+    pub(crate) const fn only_reports(&self) -> bool {
+        matches!(
+            self,
+            Command::Status
+                | Command::Events { .. }
+                | Command::Metrics
+                | Command::Groups
+                | Command::Check
+                | Command::Disaster(disasters::Command::Inspect)
+        )
     }
 }
 

@@ -1,14 +1,16 @@
 //! The commands for disasters. All but `maintenance` are calls to a process in maintenance.
 
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use raft_driver::server::socket::{self, Disaster, Restore, Terms};
+use raft_driver::server::socket::{self, Disaster, Operation, Restore, Terms};
 
 use crate::arguments::{Arguments, absolute};
-use crate::call::{self, Progress};
+use crate::backups::{self, Kind, Target};
+use crate::call;
 use crate::exit::Exit;
+use crate::output::Output;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -24,8 +26,11 @@ pub(crate) enum Command {
     Resume,
     /// In maintenance: begins a cluster with a backup; on a running host, restores its own groups
     Restore {
-        /// A file, or for a host a directory
+        /// A file, or for a host a directory or its tar archive
         backup: PathBuf,
+        /// Lets the node open the path, and sends it no copy
+        #[arg(long)]
+        by_node: bool,
         /// The first members; make the same call at each [default: the list of the service's
         /// `bootstrap`, or else this node alone]
         #[arg(long, value_name = "ID=HOST:PORT,...", value_delimiter = ',', value_parser = member)]
@@ -48,10 +53,7 @@ pub(crate) enum Command {
         choice: Choice,
     },
     /// On a host, also in maintenance: writes all that it has of its groups, without a majority
-    Salvage {
-        /// The directory for the files, which `restore` takes
-        to: PathBuf,
-    },
+    Salvage(Target),
 }
 
 /// What a new cluster is to the one that its data comes from.
@@ -89,53 +91,72 @@ fn cluster_id(text: &str) -> Result<u64, &'static str> {
 }
 
 impl Command {
-    pub(crate) fn disaster(&self) -> Result<Disaster, Exit> {
-        Ok(match self {
-            Command::Maintenance { .. } => Disaster::End,
+    pub(crate) fn run(&self, arguments: &Arguments, output: &mut Output) -> Result<(), Exit> {
+        let disaster = match self {
+            Command::Maintenance { end: false } => {
+                return begin_maintenance(&arguments.directory, output);
+            }
+            Command::Maintenance { end: true } => return end_maintenance(arguments, output),
             Command::Inspect => Disaster::Inspect,
             Command::Resume => Disaster::Resume,
             Command::Restore {
                 backup,
+                by_node,
                 members,
                 group_members,
                 allow_missing_groups,
                 choice,
-            } => Disaster::Restore(Restore {
-                backup: absolute(backup)?,
-                members: members.clone(),
-                group_members: *group_members,
-                allows_missing_groups: *allow_missing_groups,
-                terms: choice.terms(),
-            }),
+            } => {
+                let restore = Restore {
+                    backup: absolute(backup)?,
+                    is_offered: !by_node,
+                    members: members.clone(),
+                    group_members: *group_members,
+                    allows_missing_groups: *allow_missing_groups,
+                    terms: choice.terms(),
+                };
+                return backups::restore(arguments, restore, output);
+            }
             Command::Recover { lost, choice } => Disaster::Recover {
                 lost: *lost,
                 terms: choice.terms(),
             },
-            Command::Salvage { to } => Disaster::Salvage(absolute(to)?),
-        })
+            Command::Salvage(target) => {
+                return backups::write(arguments, Kind::Salvage, target, output);
+            }
+        };
+        call::make(arguments, Operation::Disaster(disaster), output)
     }
 }
 
-pub(crate) fn begin_maintenance(directory: &Path) -> Result<(), Exit> {
+fn begin_maintenance(directory: &Path, output: &mut Output) -> Result<(), Exit> {
     socket::mark_for_maintenance(directory).map_err(|error| unwritable(directory, &error))?;
-    // The marker is in place, whether or not this can be printed.
-    let _ = writeln!(io::stdout(), "the node's next start is in maintenance");
+    output
+        .lines
+        .push("the node's next start is in maintenance".into());
     Ok(())
 }
 
 /// Starts a process that is in maintenance, or else withdraws the marker.
-pub(crate) fn end_maintenance(arguments: &Arguments, progress: &Progress) -> Result<(), Exit> {
-    let called = call::make(arguments, progress);
+fn end_maintenance(arguments: &Arguments, output: &mut Output) -> Result<(), Exit> {
+    let called = call::make(arguments, Operation::Disaster(Disaster::End), output);
     let (Ok(()) | Err(Exit::Absent(_))) = called else {
         return called;
     };
     let directory = &arguments.directory;
     let unmarked = socket::unmark_for_maintenance(directory);
     if unmarked.map_err(|error| unwritable(directory, &error))? {
-        Ok(())
-    } else {
-        called
+        output
+            .lines
+            .push("the node is no longer marked for maintenance".into());
+        return Ok(());
     }
+    if called.is_ok() && output.lines.is_empty() {
+        output
+            .lines
+            .push("the node runs, and is not marked for maintenance".into());
+    }
+    called
 }
 
 fn unwritable(directory: &Path, error: &io::Error) -> Exit {

@@ -3,18 +3,20 @@
 //! It reads the same values that `--json` prints. A field that a node of another release lacks is
 //! shown as unknown.
 
+use indicatif::HumanBytes;
 use serde_json::Value;
 
 use crate::text::table;
 
-/// The lines for a status.
-pub(crate) fn describe(status: &Value) -> Vec<String> {
+/// The lines for a status, and for a note of the caller's.
+pub(crate) fn describe(status: &Value, note: Option<&str>) -> Vec<String> {
     let (mut lines, members) = if status["hosts"].is_array() {
         (host_summary(status), hosts(status))
     } else {
         (node_summary(status), members(status))
     };
     lines.extend(notes(status));
+    lines.extend(note.map(String::from));
     // A node without a cluster has only the header.
     if members.len() > 1 {
         lines.push(String::new());
@@ -33,6 +35,9 @@ pub(crate) fn groups(groups: &Value) -> Vec<String> {
             cell(&group["hosts"]),
             cell(&group["is_settled"]),
             cell(&here["leader"]),
+            size(here).unwrap_or("-".into()),
+            cell(&here["common_version"]),
+            cell(&here["verification"]["index"]),
             if here.is_null() {
                 cell(here)
             } else {
@@ -40,7 +45,9 @@ pub(crate) fn groups(groups: &Value) -> Vec<String> {
             },
         ]
     };
-    let header = ["GROUP", "KIND", "HOSTS", "SETTLED", "LEADER", "HERE"];
+    let header = [
+        "GROUP", "KIND", "HOSTS", "SETTLED", "LEADER", "SIZE", "VERSION", "COMPARED", "HERE",
+    ];
     table(header, items(groups).map(row))
 }
 
@@ -62,8 +69,39 @@ fn node_summary(status: &Value) -> Vec<String> {
             field("applied_index"),
             field("common_version"),
         ));
+        let size = size(status).unwrap_or("an unknown size until its first snapshot".into());
+        lines.push(format!(
+            "the node runs release {}, and its state has {size}",
+            field("release")
+        ));
+        lines.push(comparison(&status["verification"]));
     }
     lines
+}
+
+/// The size of a member's state. A node reports zero while it does not know that.
+fn size(status: &Value) -> Option<String> {
+    let bytes = status["state_bytes"].as_u64().filter(|bytes| *bytes > 0)?;
+    Some(HumanBytes(bytes).to_string())
+}
+
+fn comparison(verification: &Value) -> String {
+    if verification.is_null() {
+        return "no states were compared since this node's start".into();
+    }
+    let lists = [
+        ("agreeing", "agree"),
+        ("differing", "differ"),
+        ("unchecked", "were left out"),
+    ];
+    let lists = lists.map(|(field, verb)| (&verification[field], verb));
+    let filled = lists.iter().filter(|(ids, _)| items(ids).next().is_some());
+    let parts = Vec::from_iter(filled.map(|(ids, verb)| format!("nodes {} {verb}", cell(ids))));
+    let index = cell(&verification["index"]);
+    format!(
+        "the last comparison was at index {index}: {}",
+        parts.join("; ")
+    )
 }
 
 fn host_summary(status: &Value) -> Vec<String> {
@@ -77,6 +115,10 @@ fn host_summary(status: &Value) -> Vec<String> {
             field("replicas"),
             field("ready"),
             field("leading"),
+        ),
+        format!(
+            "the host runs release {}; `groups` shows each state's size, version and last comparison",
+            field("release")
         ),
     ];
     let catalog = status["catalog"]["waiting"].as_str();

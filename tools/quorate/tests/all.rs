@@ -6,10 +6,13 @@
 extern crate test_tiers;
 
 mod backups;
+mod contents;
 mod disasters;
 mod hosts;
 mod life_cycle;
+mod namespaces;
 mod nodes;
+mod recovery;
 mod service;
 mod socket;
 mod support;

@@ -1,5 +1,6 @@
 //! Backups of a node: their paths, their streams, and what an interrupted one leaves.
 
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, chown, symlink};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::Ordering;
@@ -59,6 +60,53 @@ fn a_backup_goes_to_a_path_relative_to_the_caller_or_to_the_standard_output() {
 }
 
 #[test]
+fn a_backup_replaces_a_regular_file_and_no_pipe_link_or_file_of_the_node() {
+    let root = tempdir().unwrap();
+    let at = |name| root.path().join(name);
+    let _node = single_node(&at("data"), 7);
+    let back_up = |words: &str| {
+        let mut call = command(&at("data"), &format!("backup {words}"));
+        call.current_dir(&root).output().unwrap()
+    };
+    fs::write(at("file"), "old").unwrap();
+    symlink("file", at("link")).unwrap();
+    success(Command::new("mkfifo").arg(at("pipe")).output().unwrap());
+
+    for words in ["pipe", "link", "pipe --by-node", "link --by-node"] {
+        assert_failure(&back_up(words), 1, "use `backup -`");
+    }
+    for words in ["data/lock", "data/new", "data"] {
+        assert_failure(&back_up(words), 1, "in the directory of a node");
+    }
+    assert_failure(&back_up("."), 1, "not of a directory");
+    assert!(at("link").is_symlink() && at("pipe").metadata().unwrap().file_type().is_fifo());
+    assert_eq!(fs::read(at("file")).unwrap(), b"old");
+
+    for words in ["file", "file --by-node"] {
+        success(back_up(words));
+        assert_eq!((restored(&at("file")), mode(&at("file"))), (7, 0o600));
+    }
+    assert_eq!(names(root.path()), ["data", "file", "link", "pipe"]);
+}
+
+#[test]
+fn root_gives_a_backup_the_owner_of_the_data_directory() {
+    let root = tempdir().unwrap();
+    let (data, saved) = (&root.path().join("data"), &root.path().join("saved"));
+    let _host = single_host(data, &["a"]);
+    // Any other user cannot give the directory away, and keeps the files.
+    let _ = chown(data, Some(12345), Some(54321));
+    succeeds(data, &format!("backup {}", saved.display()));
+
+    let owner = |path: &Path| path.metadata().map(|it| (it.uid(), it.gid())).unwrap();
+    assert_eq!((owner(saved), mode(saved)), (owner(data), 0o700));
+    for name in ["a.counter.backup", "host-1.groups"] {
+        let file = &saved.join(name);
+        assert_eq!((owner(file), mode(file)), (owner(data), 0o600));
+    }
+}
+
+#[test]
 fn a_stream_that_cannot_be_written_fails() {
     let root = tempdir().unwrap();
     let _node = single_node(root.path(), 7);
@@ -95,7 +143,7 @@ fn the_files_of_a_killed_backup_go_with_the_next_backup_and_the_next_start() {
         call.stderr(Stdio::piped()).spawn().unwrap()
     };
 
-    let to_file = back_up(data, "monday");
+    let to_file = back_up(data, "monday --by-node");
     wait_until(|| names(backups.path()).concat().contains(".check."));
     let partial = names(backups.path()).remove(0);
     let to_stream = back_up(data, "-");

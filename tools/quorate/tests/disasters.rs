@@ -9,11 +9,11 @@ use std::{fs, io, thread};
 use loopback::{Wait, free_address};
 use raft_driver::NodeId;
 use raft_driver::node_io::{Folder, file};
-use raft_driver::server::{Builder, Context, InMemory, Inbox, Transport};
-use serde::{Deserialize, Serialize};
+use raft_driver::server::{Builder, Inbox, Transport};
 use tempfile::tempdir;
 
 use crate::service::{Arguments, Counter, Kind, Service, plan, serve_if_child};
+use crate::support::{succeeds, text_node};
 
 /// A running service whose counter is 7, and whose backup is `root/saved`.
 fn backed_up(kind: Kind, root: &Path) -> Service {
@@ -51,8 +51,11 @@ fn kill_at_each_step(kind: Kind, has_list: bool) {
     let copy = new[0].arguments.directory.join("restore-plan.files");
     fs::create_dir(&copy).unwrap();
     fs::write(copy.join("b.counter.backup"), "cut short").unwrap();
+    let upload = copy.with_file_name("maintenance.files");
+    fs::create_dir(&upload).unwrap();
     new[0].start();
     new[0].await_maintenance();
+    assert!(!upload.exists());
     new[0].succeed(&restore);
 
     // After it has stored the plan, and before it has removed the marker.
@@ -124,6 +127,8 @@ fn a_refused_restore_leaves_nothing_and_a_single_copy_outlasts_a_kill() {
         );
         let said = new.succeed("restore saved --as copy --dry-run");
         assert!(said.starts_with("nothing objects to a copy"), "{said}");
+        let described = succeeds(&root.path().join("saved"), "check");
+        assert_eq!(said.split_once('\n').unwrap().1, described);
         assert_eq!(new.files(), ["lock", "maintenance", "quorate.sock"]);
 
         new.succeed("restore saved --as copy");
@@ -242,19 +247,9 @@ fn a_restoring_host_forms_no_cluster_with_one_that_has_accepted_nothing() {
 
 #[test]
 fn the_backup_of_another_program_is_refused() {
-    #[derive(Clone, Default, Serialize, Deserialize)]
-    struct Text(String);
-    impl InMemory for Text {
-        type Command = ();
-        type Answer = ();
-        fn apply(&mut self, (): (), _: &Context) {}
-    }
-
     serve_if_child();
     let root = tempdir().unwrap();
-    let list = [(1, free_address().unwrap())];
-    let other = Builder::new("text", 1, root.path().join("text"));
-    let other = other.bootstrap(&list, Text("text".into())).unwrap();
+    let other = text_node(&root.path().join("text"), 4);
     Wait::TEST.expect("the backup", || {
         other.backup(root.path().join("saved")).wait().ok()
     });
@@ -263,6 +258,8 @@ fn the_backup_of_another_program_is_refused() {
     new.start_in_maintenance();
     new.refuse("restore saved --as copy --dry-run", "Counter");
     new.refuse("restore saved --as copy", "Counter");
+    // The message has the operator's path, and not that of the node's copy.
+    new.refuse("restore saved --as copy", "/saved\" cannot be restored");
 }
 
 #[test]

@@ -1,21 +1,15 @@
 //! The calls for a running host.
 
 use std::fs;
-use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use raft_driver::server::host::{Builder, Host, Placement};
+use raft_driver::server::host::Placement;
 use raft_driver::server::{Call, Context, InMemory, Intent};
 use serde_json::json;
 use tempfile::tempdir;
 
 use crate::support::*;
-
-fn host(id: u64, directory: &Path) -> Builder {
-    let builder = Host::builder("counters", id, directory).settings(settings());
-    builder.kind("counter", |_| Ok(Counter::default()))
-}
 
 #[test]
 fn hosts_and_groups_are_added_moved_and_removed() {
@@ -30,9 +24,9 @@ fn hosts_and_groups_are_added_moved_and_removed() {
 
     fails(one, "create", 1, "--group");
     fails(one, "create --group a --kind other", 1, r#"["counter"]"#);
-    eventually(one, "create --group a", "");
+    eventually(one, "create --group a", "the group a is created\n");
     eventually(one, "create --group b --on 2", "");
-    eventually(one, "groups", "b      counter  2      yes      -       -\n");
+    eventually(one, "groups", "b      counter  2      yes      -       -");
     assert_eq!(
         json(one, "groups --json")[0]["hosts"]
             .as_array()
@@ -48,15 +42,15 @@ fn hosts_and_groups_are_added_moved_and_removed() {
 
     let third_address = address();
     let _third = host(3, three).listen(&third_address).start().unwrap();
-    eventually(one, &format!("add 3 {third_address}"), "");
+    eventually(one, &format!("add 3 {third_address}"), "host 3 has joined");
     eventually(one, "status", &format!("3   {third_address}  yes"));
-    eventually(one, "move --group b 2 3", "");
+    eventually(one, "move --group b 2 3", "moved from host 2 to host 3\n");
     eventually(three, "ready --group b", "");
-    eventually(one, "rebalance", "");
-    eventually(one, "drain 3", "");
+    eventually(one, "rebalance", "the hosts are rebalanced\n");
+    eventually(one, "drain 3", "host 3 is drained\n");
     eventually(one, "ok-to-stop 3 --allow-outage", "");
-    eventually(one, "remove 3", "");
-    eventually(one, "destroy --group b", "");
+    eventually(one, "remove 3", "host 3 is removed\n");
+    eventually(one, "destroy --group b", "the group b is destroyed\n");
     wait_until(|| {
         let status = json(one, "status --json");
         status["groups"] == 1 && status["hosts"].as_array().unwrap().len() == 2
@@ -67,14 +61,7 @@ fn hosts_and_groups_are_added_moved_and_removed() {
 fn a_host_is_backed_up_to_a_new_directory_or_as_an_archive() {
     let root = tempdir().unwrap();
     let data = &root.path().join("data");
-    let running = host(1, data).bootstrap(&[(1, address())]).unwrap();
-    let long = "g".repeat(64);
-    for group in ["a", &long] {
-        running
-            .create::<Counter>(group, Placement::any(1))
-            .wait()
-            .unwrap();
-    }
+    let running = single_host(data, &["a", &"g".repeat(64)]);
 
     let mut to_directory = command(data, "backup written");
     let printed = success(to_directory.current_dir(&root).output().unwrap());
@@ -98,6 +85,59 @@ fn a_host_is_backed_up_to_a_new_directory_or_as_an_archive() {
     copy.check_restore(&streamed, &[(1, address())]).unwrap();
     drop(running);
     fails(data, "status", 3, "no node runs there");
+}
+
+#[test]
+fn the_other_files_arrive_if_the_backup_of_a_group_fails() {
+    let root = tempdir().unwrap();
+    let (data, saved) = (&root.path().join("data"), &root.path().join("saved"));
+    let running = host(1, data).kind("fragile", |_| Ok(Fragile(false)));
+    let running = running.bootstrap(&[(1, address())]).unwrap();
+    for (group, kind) in [("a", "counter"), ("m", "fragile"), ("z", "counter")] {
+        eventually(data, &format!("create --group {group} --kind {kind}"), "");
+    }
+    let fragile = running.group::<Fragile>("m").unwrap();
+    fragile.execute(&()).wait().unwrap();
+
+    for call in ["backup", "salvage"] {
+        fails(
+            data,
+            &format!("{call} {}", saved.display()),
+            1,
+            "it is broken",
+        );
+        let expected = ["a.counter.backup", "host-1.groups", "z.counter.backup"];
+        assert_eq!(names(saved), expected);
+        assert!(succeeds(saved, "check").contains("missing groups: m\n"));
+        fs::remove_dir_all(saved).unwrap();
+    }
+
+    let streamed = command(data, "backup -").output().unwrap();
+    assert_failure(&streamed, 1, "it is broken");
+    let mut archive = tar::Archive::new(&streamed.stdout[..]);
+    let entries = archive.entries().unwrap().map(Result::unwrap);
+    let order = Vec::from_iter(entries.map(|entry| entry.path_bytes().into_owned()));
+    assert_eq!((order.len(), &*order[2]), (3, &b"host-1.groups"[..]));
+}
+
+/// A state that cannot be written after its first command.
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
+struct Fragile(#[serde(serialize_with = "unless_broken")] bool);
+
+fn unless_broken<S: serde::Serializer>(is_broken: &bool, to: S) -> Result<S::Ok, S::Error> {
+    if *is_broken {
+        return Err(serde::ser::Error::custom("it is broken"));
+    }
+    to.serialize_bool(false)
+}
+
+impl InMemory for Fragile {
+    type Command = ();
+    type Answer = ();
+
+    fn apply(&mut self, (): (), _: &Context) {
+        self.0 = true;
+    }
 }
 
 #[test]

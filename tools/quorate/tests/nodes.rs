@@ -1,11 +1,13 @@
 //! The calls for a running node.
 
-use std::io::{BufRead as _, BufReader};
+use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 use std::process::Stdio;
+use std::time::{Duration, SystemTime};
 
-use raft_driver::server::{Handle, Stop};
-use serde_json::json;
+use raft_driver::NodeId;
+use raft_driver::server::{Handle, Inbox, Stop, Transport};
+use serde_json::{Value, json};
 use tempfile::tempdir;
 
 use crate::support::*;
@@ -21,26 +23,32 @@ fn operate(start: &dyn Fn(u64, &Path, &str) -> Handle<Counter>) {
 
     fails(one, "ready", 1, "waits until it is added");
     assert!(succeeds(one, "status").starts_with("node 1: not ready: it is not on"));
-    succeeds(one, "create");
+    assert_eq!(succeeds(one, "create"), "node 1 has created a cluster\n");
     fails(one, "create", 1, "already");
     fails(one, "ok-to-stop", 1, "leave it running");
     eventually(one, "ok-to-stop --allow-outage", "");
 
-    eventually(one, &format!("add 2 {}", addresses[1]), "");
+    eventually(
+        one,
+        &format!("add 2 {}", addresses[1]),
+        "node 2 is a voter at",
+    );
     eventually(two, &format!("add 3 {} --learner", addresses[2]), "");
     let row = |id: usize, role: &str| format!("{id}   {}  {role}", addresses[id - 1]);
     eventually(one, "status", &row(3, "learner"));
     fails(one, "transfer 3", 1, "promote it first");
-    eventually(one, "promote 3", "");
+    eventually(one, "promote 3", "node 3 is a voter\n");
     succeeds(three, "ready --wait 2m");
     eventually(three, "ok-to-stop", "");
-    succeeds(one, "transfer 2");
+    assert_eq!(succeeds(one, "transfer 2"), "node 2 leads\n");
     eventually(two, "events", "node 2 leads");
     eventually(one, "status", "  leader  ");
 
     first.execute_once("key", &5).wait().unwrap();
     eventually(one, "verify", "the members [1, 2, 3] agree");
-    succeeds(one, "snapshot");
+    eventually(one, "status", ": nodes 1,2,3 agree\n");
+    assert_eq!(succeeds(one, "snapshot"), "node 1 has saved a snapshot\n");
+    eventually(one, "status", " B\nthe last comparison was at index ");
     eventually(one, "events", "saved a snapshot");
     eventually(one, "metrics", "\nraft_voters 3\n");
     let status = json(one, "status --json");
@@ -50,9 +58,9 @@ fn operate(start: &dyn Fn(u64, &Path, &str) -> Handle<Counter>) {
     );
     assert_eq!(status["members"][2]["address"], addresses[2]);
 
-    eventually(one, "demote 3", "");
+    eventually(one, "demote 3", "node 3 is a learner\n");
     eventually(one, "status", &row(3, "learner"));
-    eventually(one, "remove 3", "");
+    eventually(one, "remove 3", "node 3 is removed\n");
     assert_eq!(third.stopped().wait(), Ok(Stop::Removed));
     fails(three, "status", 3, "no node runs there");
 }
@@ -115,9 +123,13 @@ fn following_the_events_ends_with_the_node_and_does_not_keep_it_running() {
     let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines();
     lines.next().unwrap().unwrap();
 
+    // The time is printed in whole milliseconds.
+    let before = SystemTime::now() - Duration::from_millis(1);
     drop(node);
     let last = lines.last().unwrap().unwrap();
-    assert_eq!(last, "the node has stopped: it was shut down");
+    let (time, text) = last.split_once(' ').unwrap();
+    assert_eq!(text, "the node has stopped: it was shut down");
+    assert!((before..=SystemTime::now()).contains(&humantime::parse_rfc3339(time).unwrap()));
     assert!(follower.wait().unwrap().success());
 }
 
@@ -135,4 +147,109 @@ fn a_node_refuses_the_calls_of_a_host() {
     }
     fails(root.path(), "add 2", 2, "<ADDRESS>");
     assert_eq!(node.status().cluster, None);
+}
+
+#[test]
+fn each_call_that_reports_something_can_print_json() {
+    let root = tempdir().unwrap();
+    let data = &root.path().join("data");
+    let _node = single_node(data, 1);
+    succeeds(data, "ready --wait 2m");
+    assert_eq!(
+        json(data, "ready --json"),
+        json!({"is_ready": true, "reason": null})
+    );
+    assert_eq!(json(data, "verify --json")["agreeing"], json!([1]));
+    assert_eq!(json(data, "metrics --json")["raft_voters"], 1);
+    let lines = json!({"lines": ["node 1 has saved a snapshot"]});
+    assert_eq!(json(data, "snapshot --json"), lines);
+    let saved = root.path().join("saved");
+    let written = json(data, &format!("backup {} --json", saved.display()));
+    assert_eq!(written["files"], json!([saved]));
+    fails(data, "backup - --json", 2, "need a path");
+
+    let refused = command(data, "ok-to-stop --json").output().unwrap();
+    assert_failure(&refused, 1, "leave it running");
+    let answer: Value = serde_json::from_slice(&refused.stdout).unwrap();
+    assert!(answer["is_ok_to_stop"] == false && answer["reason"].is_string());
+    for line in eventually(data, "events --json", "saved a snapshot").lines() {
+        let event: Value = serde_json::from_str(line).unwrap();
+        assert!(event["time"].is_string() && event["text"].is_string());
+    }
+}
+
+#[test]
+fn a_mark_for_maintenance_is_shown_and_changes_no_answer() {
+    let root = tempdir().unwrap();
+    let data = root.path();
+    let _node = single_node(data, 1);
+    eventually(data, "ok-to-stop --allow-outage", "");
+    assert!(!succeeds(data, "status").contains("maintenance"));
+    succeeds(data, "maintenance");
+
+    for (call, code) in [
+        ("status", 0),
+        ("ok-to-stop --allow-outage", 0),
+        ("ok-to-stop", 1),
+    ] {
+        let output = command(data, call).output().unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{said}");
+        assert!(said.contains("is marked for maintenance"), "{said}");
+        // Scripts take these words as leave to stop the node.
+        assert!(!said.contains("is in maintenance"), "{said}");
+    }
+    assert_eq!(
+        json(data, "status --json")["is_marked_for_maintenance"],
+        true
+    );
+    assert!(succeeds(data, "maintenance --end").contains("no longer marked"));
+    assert!(!succeeds(data, "status").contains("maintenance"));
+}
+
+#[test]
+fn a_url_is_no_address_for_tcp_and_a_member_that_is_stored_with_one_can_be_removed() {
+    /// It takes any address, and so stands for a release that took a URL.
+    struct Silent;
+    impl Transport for Silent {
+        fn start(&mut self, _: Inbox) -> io::Result<()> {
+            Ok(())
+        }
+        fn send(&mut self, _: NodeId, _: Option<&str>, _: &[u8]) {}
+    }
+
+    let root = tempdir().unwrap();
+    let (data, own, url) = (root.path(), address(), format!("http://{}", address()));
+    let refused = builder(1, data).listen(&own).announce(&url);
+    assert!(refused.start(Counter::default()).is_err());
+
+    let earlier = builder(1, data).transport(Silent).announce(&own);
+    let earlier = earlier.start(Counter::default()).unwrap();
+    succeeds(data, "create");
+    let _pending = earlier.add_learner(2, &url);
+    eventually(data, "status", &url);
+    earlier.shutdown().wait().unwrap();
+
+    let _node = builder(1, data)
+        .listen(&own)
+        .start(Counter::default())
+        .unwrap();
+    eventually(data, "status", &url);
+    fails(data, &format!("add 3 {url}"), 1, "is not host:port");
+    eventually(data, "remove 2", "node 2 is removed");
+    wait_until(|| !succeeds(data, "status").contains(&url));
+}
+
+#[test]
+fn the_help_sets_the_commands_of_a_host_apart() {
+    let help = succeeds(Path::new("."), "--help");
+    let section = help
+        .split("\n\n")
+        .find(|it| it.contains("host of many groups:"));
+    let commands = section.unwrap().lines().skip(1);
+    let commands = Vec::from_iter(commands.filter_map(|line| line.split_whitespace().next()));
+    assert_eq!(
+        commands,
+        ["groups", "destroy", "move", "drain", "rebalance"]
+    );
 }

@@ -124,6 +124,22 @@ fn group_of(host: &Host) -> Option<Handle<Counter>> {
     host.group("a").ok()
 }
 
+/// Runs the current test again. With `private`, it gets a file system of 128 MiB at that path, which
+/// no other process sees.
+pub(crate) fn this_test(private: Option<&Path>) -> Command {
+    let program = env::current_exe().unwrap();
+    let mut command = Command::new(&program);
+    if let Some(folder) = private {
+        let script = r#"mount -t tmpfs -o size=128m private "$0"; exec "$@""#;
+        command = Command::new("unshare");
+        command
+            .args(["-rm", "sh", "-ec", script])
+            .args([folder, &program]);
+    }
+    command.args(["--exact", "--nocapture", thread::current().name().unwrap()]);
+    command
+}
+
 /// Services with the same list for `bootstrap`, which do not run yet.
 pub(crate) fn plan<const N: usize>(kind: Kind, root: &Path, name: &str) -> [Service; N] {
     let members =
@@ -142,13 +158,19 @@ pub(crate) fn plan<const N: usize>(kind: Kind, root: &Path, name: &str) -> [Serv
 
 pub(crate) struct Service {
     pub(crate) arguments: Arguments,
+    /// A folder in whose place the process has an empty one of its own, as a unit of systemd has
+    /// for `/tmp`.
+    pub(crate) private: Option<PathBuf>,
     process: Option<Process>,
 }
 
 impl Service {
     pub(crate) const fn new(arguments: Arguments) -> Self {
-        let process = None;
-        Service { arguments, process }
+        Service {
+            arguments,
+            private: None,
+            process: None,
+        }
     }
 
     pub(crate) fn kill(&mut self) {
@@ -158,9 +180,7 @@ impl Service {
     /// Kills the process if it runs, and starts it with these environment variables.
     pub(crate) fn start_with(&mut self, variables: &[(&str, &str)]) {
         self.kill();
-        let test = thread::current().name().unwrap().to_owned();
-        let mut command = Command::new(env::current_exe().unwrap());
-        command.args(["--exact", "--nocapture", &test]);
+        let mut command = this_test(self.private.as_deref());
         command.env(VARIABLE, serde_json::to_string(&self.arguments).unwrap());
         command.envs(variables.iter().copied());
         self.process = Some(Process::spawn_piped(&mut command).unwrap());

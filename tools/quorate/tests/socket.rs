@@ -36,6 +36,17 @@ fn connect(directory: &Path) -> UnixStream {
 
 /// Runs the program against a node that has this protocol, and sends these replies.
 fn against_mock(arguments: &str, protocol: u16, replies: &[Value]) -> Output {
+    let greeting = json!({"protocol": protocol, "release": 99});
+    with_mock(arguments, &greeting, |stream| {
+        if !replies.is_empty() {
+            receive(stream);
+        }
+        replies.iter().for_each(|reply| send(stream, reply));
+    })
+}
+
+/// Runs the program against a node that sends this greeting, and then does what `act` does.
+fn with_mock(arguments: &str, greeting: &Value, act: impl FnOnce(&mut UnixStream)) -> Output {
     let root = tempdir().unwrap();
     let listener = UnixListener::bind(root.path().join(NAME)).unwrap();
     let mut command = command(root.path(), arguments);
@@ -44,13 +55,18 @@ fn against_mock(arguments: &str, protocol: u16, replies: &[Value]) -> Output {
         .stderr(Stdio::piped())
         .spawn();
     let (mut stream, _) = listener.accept().unwrap();
-    send(&mut stream, &json!({"protocol": protocol, "release": 99}));
-    if !replies.is_empty() {
-        receive(&mut stream);
-    }
-    replies.iter().for_each(|reply| send(&mut stream, reply));
+    send(&mut stream, greeting);
+    act(&mut stream);
     stream.shutdown(std::net::Shutdown::Write).unwrap();
     program.unwrap().wait_with_output().unwrap()
+}
+
+fn send_file(stream: &mut UnixStream, name: Option<&str>, bytes: &[u8]) {
+    send(
+        stream,
+        &json!({"File": {"name": name, "bytes": bytes.len()}}),
+    );
+    stream.write_all(bytes).unwrap();
 }
 
 #[test]
@@ -196,6 +212,90 @@ fn a_stream_that_ends_early_fails() {
 }
 
 #[test]
+fn only_the_plain_names_of_a_backup_are_taken_from_a_node() {
+    let root = tempdir().unwrap();
+    let to_folder = format!("backup {}/saved", root.path().display());
+    let absolute = format!("{}/a.b.backup", root.path().display());
+    let offer = |name: &str| [json!({"File": {"name": name, "bytes": 0}})];
+    for name in ["../a.b.backup", &absolute, ".a.b.backup", ""] {
+        for arguments in [&to_folder, "backup -"] {
+            let output = against_mock(arguments, 1, &offer(name));
+            assert_failure(&output, 1, "no plain file name");
+            assert!(output.stdout.is_empty());
+        }
+    }
+    let output = against_mock(&to_folder, 1, &offer("notes"));
+    assert_failure(&output, 1, "no part of a backup");
+    assert!(names(root.path()).is_empty());
+}
+
+#[test]
+fn a_backup_that_arrives_cut_off_or_damaged_leaves_the_earlier_file() {
+    let root = tempdir().unwrap();
+    let saved = root.path().join("saved");
+    fs::write(&saved, "earlier").unwrap();
+    let whole = fs::read(specimen("floor.backup")).unwrap();
+    let (arguments, new) = (
+        format!("backup {}", saved.display()),
+        json!({"protocol": 1, "release": 10}),
+    );
+    let cut_off = with_mock(&arguments, &new, |stream| {
+        send(
+            stream,
+            &json!({"File": {"name": null, "bytes": whole.len() + 1}}),
+        );
+        stream.write_all(&whole).unwrap();
+    });
+    assert_failure(&cut_off, 1, "ended the connection");
+    let damaged = with_mock(&arguments, &new, |stream| {
+        send_file(stream, None, &whole[..60])
+    });
+    assert_failure(&damaged, 1, "damaged");
+    assert_eq!(fs::read(&saved).unwrap(), b"earlier");
+    assert_eq!(names(root.path()), ["saved"]);
+}
+
+#[test]
+fn a_node_of_release_9_gets_only_the_requests_that_it_knows() {
+    let root = tempdir().unwrap();
+    let (saved, backup) = (root.path().join("saved"), specimen("floor.backup"));
+    let (old, end) = (
+        json!({"protocol": 1, "release": 9}),
+        json!({"End": {"Ok": null}}),
+    );
+    let ask = |arguments: &str| {
+        let mut request = Value::Null;
+        let output = with_mock(arguments, &old, |stream| {
+            request = receive(stream);
+            send(stream, &json!({"Line": "done"}));
+            send(stream, &end);
+        });
+        assert_eq!(request.get("takes_values"), None);
+        (request["operation"]["Disaster"].take(), output)
+    };
+    assert_eq!(success(ask("events").1), b"done\n");
+    let (restore, output) = ask(&format!("restore {} --as copy", backup.display()));
+    assert_eq!(restore["Restore"].get("is_offered"), None);
+    assert_eq!(
+        (&restore["Restore"]["backup"], success(output)),
+        (&json!(backup), b"done\n".into())
+    );
+    // The mock writes nothing, like a node that has a folder of its own at that path.
+    let (salvage, output) = ask(&format!("salvage {}", saved.display()));
+    assert_eq!(salvage["Salvage"], json!(saved));
+    assert_failure(&output, 1, "does not see the backup");
+
+    // Its list of groups may come first, and must not confirm a stream that then breaks.
+    let broken = with_mock(&format!("backup {}", saved.display()), &old, |stream| {
+        let list = fs::read(specimen("host/manifest/host-2.groups")).unwrap();
+        send_file(stream, Some("host-2.groups"), &list);
+        send_file(stream, Some("a.memory.backup"), &fs::read(&backup).unwrap());
+    });
+    assert_failure(&broken, 4, "before it answered");
+    assert_eq!(names(&saved), ["a.memory.backup"]);
+}
+
+#[test]
 fn text_from_a_node_cannot_control_the_terminal() {
     const TEXT: &str = "é\x1b[2J\u{9b}\r\n\u{202e}\x7f";
     const ESCAPED: &str = r"é\u001b[2J\u009b\u000d\u000a\u202e\u007f";
@@ -206,12 +306,12 @@ fn text_from_a_node_cannot_control_the_terminal() {
     let output = against_mock("status", 1, &replies);
     assert_failure(&output, 1, ESCAPED);
     assert_eq!(
-        String::from_utf8(output.stdout)
-            .unwrap()
-            .matches(ESCAPED)
-            .count(),
-        3
+        String::from_utf8(output.stdout).unwrap(),
+        format!("{ESCAPED}\n")
     );
+    let accepted = [json!("Value"), status.clone(), json!({"End": {"Ok": null}})];
+    let shown = String::from_utf8(success(against_mock("status", 1, &accepted))).unwrap();
+    assert_eq!(shown.matches(ESCAPED).count(), 2);
 
     let printed = against_mock("status --json", 1, &replies[1..]).stdout;
     let printed = String::from_utf8(printed).unwrap();

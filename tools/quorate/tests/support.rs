@@ -1,13 +1,15 @@
 //! A state machine, nodes that run it, and calls of the program.
 
 use std::fs::File;
-use std::path::Path;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, SystemTime};
 
 use loopback::Wait;
+use raft_driver::server::host::{self, Host, Placement};
 use raft_driver::server::{Builder, Context, Handle, InMemory, Settings};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -36,6 +38,27 @@ impl InMemory for Counter {
     }
 }
 
+/// A state of any size.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Text(String);
+
+impl InMemory for Text {
+    type Command = usize;
+    type Answer = ();
+
+    fn apply(&mut self, bytes: usize, _: &Context) {
+        self.0 = "x".repeat(bytes);
+    }
+}
+
+/// The only member of a cluster whose state has so many bytes.
+pub(crate) fn text_node(directory: &Path, bytes: usize) -> Handle<Text> {
+    let node = builder(1, directory).bootstrap(&[(1, "127.0.0.1:0")], Text::default());
+    let node = node.unwrap();
+    node.execute(&bytes).wait().unwrap();
+    node
+}
+
 /// No call times out on a loaded machine.
 pub(crate) fn settings() -> Settings {
     Settings::new().call_timeout(Duration::from_secs(120))
@@ -61,6 +84,21 @@ pub(crate) fn single_node(directory: &Path, amount: u64) -> Handle<Counter> {
     let node = node.unwrap();
     node.execute(&amount).wait().unwrap();
     node
+}
+
+pub(crate) fn host(id: u64, directory: &Path) -> host::Builder {
+    let builder = Host::builder("counters", id, directory).settings(settings());
+    builder.kind("counter", |_| Ok(Counter::default()))
+}
+
+/// The only host of a cluster, with a counter in each of these groups.
+pub(crate) fn single_host(directory: &Path, groups: &[&str]) -> Host {
+    let running = host(1, directory).bootstrap(&[(1, address())]).unwrap();
+    for group in groups {
+        let created = running.create::<Counter>(group, Placement::any(1));
+        created.wait().unwrap();
+    }
+    running
 }
 
 /// The program with a directory, and with arguments that are separated by blanks.
@@ -127,6 +165,18 @@ pub(crate) fn names(directory: &Path) -> Vec<String> {
     let mut names = Vec::from_iter(entries.map(|entry| entry.file_name().into_string().unwrap()));
     names.sort();
     names
+}
+
+/// A stored file of raft-driver, which an earlier release has written.
+pub(crate) fn specimen(name: &str) -> PathBuf {
+    let specimens = "../../drivers/raft-driver/tests/specimens";
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join(specimens)
+        .join(name)
+}
+
+pub(crate) fn mode(path: &Path) -> u32 {
+    path.metadata().unwrap().mode() & 0o777
 }
 
 /// Makes a file look as if it had not been written for an hour.

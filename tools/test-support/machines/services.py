@@ -60,7 +60,13 @@ class Service(Cluster):
         self.ensure_running()
         words = [Path(os.environ["PROGRAMS"], "quorate"), self.directories[node], *line.split()]
         ended = subprocess.run(
-            words, capture_output=True, text=True, timeout=HANG_SECONDS, check=False
+            words,
+            # It writes the backups, so a recording needs its changes too.
+            env=self.environment(),
+            capture_output=True,
+            text=True,
+            timeout=HANG_SECONDS,
+            check=False,
         )
         if ended.returncode:
             raise ChildProcessError(f"`quorate {line}` has failed: {ended.stderr}")

@@ -131,7 +131,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "release",
-        what: "the checks before `cargo publish`, and every library as a package: VERSION",
+        what: "the checks before `cargo publish`, and every package: VERSION",
         run: release::main,
     },
     Command {

@@ -1,5 +1,5 @@
 //! `cargo xtask release VERSION`: checks that the checkout can be published, and packages its
-//! libraries as they are. RELEASING.md has the steps.
+//! libraries and `quorate` as they are. RELEASING.md has the steps.
 
 use std::fs;
 use std::path::Path;
@@ -23,16 +23,16 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
         [version] if version == VERSION => {}
         _ => bail!("the checkout has version {VERSION}; name that, or change it in Cargo.toml"),
     }
-    let libraries = workspace::libraries(context)?;
-    for library in &libraries {
-        let repository = library.metadata["repository"].as_str();
+    let published = workspace::published(context)?;
+    for member in &published {
+        let repository = member.metadata["repository"].as_str();
         ensure_publishable(&context.root, repository.unwrap_or(PLACEHOLDER), VERSION)?;
     }
-    package(&mut context.cargo(&["package", "--no-verify"]), &libraries)?;
+    package(&mut context.cargo(&["package", "--no-verify"]), &published)?;
     println!(
         "{} packages of version {VERSION} are ready, and nothing is published yet. Next:\n  \
          cargo publish --workspace --dry-run",
-        libraries.len()
+        published.len()
     );
     Ok(())
 }
@@ -57,9 +57,9 @@ pub(crate) fn lowest_versions(context: &Context) -> Result<()> {
     context.run(cargo.current_dir(scratch.path()))
 }
 
-/// Runs this `cargo package` for the libraries.
-pub(crate) fn package(cargo: &mut Command, libraries: &[Package]) -> Result<()> {
-    let (success, output) = tools::capture(cargo.args(workspace::selection(libraries)))?;
+/// Runs this `cargo package` for these members.
+pub(crate) fn package(cargo: &mut Command, members: &[Package]) -> Result<()> {
+    let (success, output) = tools::capture(cargo.args(workspace::selection(members)))?;
     ensure!(
         success && !output.contains("manifest has no"),
         "`{}` failed or lacks something:\n{output}",
@@ -163,13 +163,19 @@ mod tests {
 
     /// On crates.io, most of the libraries' own names belong to other projects.
     #[test]
-    fn only_libraries_are_published_and_each_has_the_prefix_and_keeps_its_own_name() {
+    fn quorate_and_the_libraries_are_published_and_each_library_has_the_prefix_and_keeps_its_name()
+    {
         let context = Context::for_tests();
         let libraries = workspace::libraries(&context).unwrap();
         for package in workspace::packages(&context).unwrap() {
             let (name, folder) = (&package.name, &package.folder);
             let is_library = libraries.iter().any(|it| it.name == *name);
-            assert_eq!(package.metadata["publish"].is_null(), is_library, "{name}");
+            let is_published = is_library || name == workspace::PUBLISHED_PROGRAM;
+            assert_eq!(
+                package.metadata["publish"].is_null(),
+                is_published,
+                "{name}"
+            );
             if is_library {
                 assert_eq!(*name, workspace::package_name(folder));
                 let used_as = workspace::crate_name(folder).replace('-', "_");

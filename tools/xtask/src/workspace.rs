@@ -28,6 +28,9 @@ pub(crate) const LAYERS: [&str; 3] = ["algorithms", "io", "drivers"];
 /// How the name of each library's package begins.
 const PREFIX: &str = "quorate-";
 
+/// The only package that is published and is no library.
+pub(crate) const PUBLISHED_PROGRAM: &str = "quorate";
+
 /// A member of the workspace.
 #[derive(Clone)]
 pub(crate) struct Package {
@@ -177,6 +180,13 @@ pub(crate) fn libraries(context: &Context) -> Result<Vec<Package>> {
     let mut packages = packages(context)?;
     packages.retain(Package::is_library);
     ensure!(!packages.is_empty(), "the workspace has no library");
+    Ok(packages)
+}
+
+/// The members that `cargo publish` uploads: the libraries, and the program that operates them.
+pub(crate) fn published(context: &Context) -> Result<Vec<Package>> {
+    let mut packages = packages(context)?;
+    packages.retain(|package| package.is_library() || package.name == PUBLISHED_PROGRAM);
     Ok(packages)
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use super::Event;
 use super::calls::call::block_on;
@@ -14,12 +15,21 @@ pub struct Events {
     shared: Arc<Shared>,
     /// The sequence number of the next event to return. `None` before the first read.
     next: Option<u64>,
+    time: SystemTime,
 }
 
 impl Events {
     pub(crate) fn new(shared: &Arc<Shared>) -> Self {
-        let shared = Arc::clone(shared);
-        Events { shared, next: None }
+        Events {
+            shared: Arc::clone(shared),
+            next: None,
+            time: SystemTime::UNIX_EPOCH,
+        }
+    }
+
+    /// When the event that was returned last has happened.
+    pub(super) const fn time(&self) -> SystemTime {
+        self.time
     }
 
     /// The next event, or `None` after [`Event::Stopped`]. Dropping the future loses no event.
@@ -43,7 +53,9 @@ impl Events {
 
     /// The next event, or `None` if there is none yet. It does not wait.
     pub fn try_recv(&mut self) -> Option<Event> {
-        self.shared.event(&mut self.next)
+        let (time, event) = self.shared.event(&mut self.next)?;
+        self.time = time;
+        Some(event)
     }
 }
 

@@ -153,8 +153,10 @@ use super::calls::call;
 use super::channels::mailbox;
 use super::sync;
 
+pub(super) use backup::is_part;
 pub use builder::Builder;
 pub use handle::{GroupError, Host};
+pub(super) use manifest::Manifest;
 pub use placement::Placement;
 pub use setup::Replica;
 pub use status::{Group, Peer, Status};

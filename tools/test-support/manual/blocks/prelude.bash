@@ -25,6 +25,14 @@ prints() {
   output=$("${@:2}") && grep -E -- "$1" <<< "$output"
 }
 
+# confined DIRECTORY COMMAND...
+# Replaces the shell with a node that sees nothing of the current folder but its data directory.
+confined() {
+  mkdir -p "$1"
+  exec unshare --mount sh -ec 'mount -t tmpfs private "$PWD"; mkdir "$PWD/$0"
+    mount --no-canonicalize --bind "./$0" "$PWD/$0"; cd "$PWD"; exec "$@"' "$@"
+}
+
 # Bash offers each subcommand that the program's help lists, `serve` among them.
 completes() {
   local COMP_WORDS=("$1" "") COMP_CWORD=1 COMPREPLY name

@@ -131,7 +131,9 @@ impl Previous {
 impl Member {
     /// Only the packages that are published name the repository.
     pub(super) fn is_library(&self) -> bool {
-        self.manifest["package"].get("repository").is_some()
+        let package = &self.manifest["package"];
+        package.get("repository").is_some()
+            && package["name"].as_str() != Some(workspace::PUBLISHED_PROGRAM)
     }
 
     pub(super) fn library_name(&self) -> String {

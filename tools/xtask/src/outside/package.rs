@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use super::User;
 use crate::release;
-use crate::workspace::Package;
+use crate::workspace::{Package, published};
 
 const LICENSES: [&str; 2] = ["LICENSE-MIT", "LICENSE-APACHE"];
 /// A workspace of the unpacked packages.
@@ -17,13 +17,13 @@ const CRATES: &str = "registry/crates";
 const CONFIGURATION: &str =
     "[source]\ncrates-io.replace-with = \"local\"\nlocal.directory = \"crates\"\n";
 
-/// Packages the libraries, and unpacks them beside their dependencies for the projects below
+/// Makes all packages, and unpacks the libraries beside their dependencies for the projects below
 /// `registry`. `options` are for `cargo package`.
 pub(super) fn install(user: &User, options: &[&str]) -> Result<()> {
     let (context, libraries) = (user.context, &user.libraries);
     let [target, workspace, crates] = ["target", WORKSPACE, CRATES].map(|it| user.path(it));
     let mut cargo = user.cargo(&["package"], &user.checkout());
-    release::package(cargo.args(options), libraries)?;
+    release::package(cargo.args(options), &published(context)?)?;
     release::unpack_as_workspace(context, &target, libraries, &workspace)?;
     let lock = user.checkout().join("Cargo.lock");
     fs::copy(lock, workspace.join("Cargo.lock"))?;

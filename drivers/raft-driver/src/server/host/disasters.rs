@@ -19,6 +19,7 @@ use crate::server::Error;
 use crate::server::data::Data;
 use crate::server::maintenance::{self, Outcome, Work};
 use crate::server::network;
+use crate::server::operator::{Facts, GroupLog, Report};
 use crate::server::report::error::{invalid_input, prefixed};
 use crate::server::socket::{Restore, Terms};
 use crate::server::storage::accepted::{Accepted, BACKUP};
@@ -143,13 +144,21 @@ pub(super) fn salvage(
 }
 
 /// Says where each group's log ends at this host, by which an operator compares survivors.
-pub(super) fn describe_logs(groups: Vec<Group>) -> Vec<String> {
-    let describe = |group: Group| {
+pub(super) fn describe_logs(groups: Vec<Group>) -> Report {
+    let log = |group: Group| {
         let status = group.status?;
-        let (name, term, index) = (group.name, status.last_term, status.last_index);
-        Some(format!("group {name} last term {term} index {index}"))
+        Some(GroupLog {
+            name: group.name,
+            last_term: status.last_term,
+            last_index: status.last_index,
+        })
     };
-    groups.into_iter().filter_map(describe).collect()
+    let groups = Vec::from_iter(groups.into_iter().filter_map(log));
+    let line = |log: &GroupLog| {
+        let (name, term, index) = (&log.name, log.last_term, log.last_index);
+        format!("group {name} last term {term} index {index}")
+    };
+    Report::new(groups.iter().map(line).collect(), Facts::Logs { groups })
 }
 
 /// Creates the groups of an accepted restore, which needs all listed hosts, and then forgets it.

@@ -1,6 +1,9 @@
 PATH=$PROGRAMS:$PATH
 @page docs/runbook-host.md
 
+# As under systemd, a host does not see the operator's files.
+service-counters() { confined h$2 "$PROGRAMS/service-counters" "$@"; }
+
 # Each write adds one. `check N` finds all acknowledged ones at a host.
 count=0
 write() {

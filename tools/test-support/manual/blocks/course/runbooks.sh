@@ -1,5 +1,6 @@
 # The runbook of a service, for two services: the page's own, which calls `start`, here on Paxos,
-# and the map of the front page, which calls `bootstrap` on Raft.
+# and the map of the front page, which calls `bootstrap` on Raft. As under systemd, service-kv does
+# not see the operator's files.
 PATH=$PROGRAMS:$PATH
 @page docs/runbook-service.md
 
@@ -81,7 +82,7 @@ move() {
 }
 
 begin
-service-kv() { exec "$PROGRAMS/service-kv" --protocol paxos "$@"; }
+service-kv() { confined n$2 "$PROGRAMS/service-kv" --protocol paxos "$@"; }
 start_all
 @run n1 create
 await_cluster
@@ -125,8 +126,8 @@ start_node() {
     4) list=1=$(address 1),2=$(address 2),4=$(address 4) ;;
     9) list=9=$(address 9) ;;
   esac
-  "$PROGRAMS/service-kv" --id $1 --dir n$1 --http 127.0.0.1:800$1 --admin 127.0.0.1:900$1 \
-    --bootstrap $list &
+  confined n$1 "$PROGRAMS/service-kv" --id $1 --dir n$1 --http 127.0.0.1:800$1 \
+    --admin 127.0.0.1:900$1 --bootstrap $list &
   echo $! > n$1.pid
 }
 start_all

@@ -123,6 +123,15 @@ pub(super) fn unrecoverable(error: RecoverError) -> io::Error {
     }
 }
 
+/// The error for a state on disk that has applied more than the log has.
+pub(super) fn ahead_of_log(applied: LogIndex, last: LogIndex) -> io::Error {
+    let cause = format!(
+        "the state has applied index {applied}, and the log ends at {last}, so they do not belong \
+         together"
+    );
+    Stop::Mismatched(cause).into_error(io::ErrorKind::InvalidData)
+}
+
 impl ReplayedJournal {
     /// Reads and replays the journal of a standalone node.
     pub(crate) fn read(engine: Engine, storage: &Storage, settings: &Settings) -> io::Result<Self> {
@@ -363,11 +372,7 @@ impl Replica {
         if let Some(ahead) =
             applied_at_start.filter(|index| *index > last && origin.prepared.is_none())
         {
-            let cause = format!(
-                "the state has applied index {ahead}, and the log ends at {last}, so they \
-                 do not belong together"
-            );
-            return Err(Stop::Mismatched(cause).into_error(io::ErrorKind::InvalidData));
+            return Err(ahead_of_log(ahead, last));
         }
 
         let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)

@@ -17,7 +17,7 @@ use super::backup;
 use super::open::{ReplayedJournal, unusable};
 use crate::layout::snapshots::{file_of, name_of};
 use crate::protocol::{CUT_SIZE, DynProtocol, Stored};
-use crate::server::apply::applier::{App, Batch, Content, Extent, Format};
+use crate::server::apply::applier::{App, Batch, Content, Extent, Format, Loaded};
 use crate::server::format::envelope::{self, Body, Envelope, Note};
 use crate::server::format::roster::Roster;
 use crate::server::jobs::fetcher::Fetcher;
@@ -27,10 +27,10 @@ use crate::server::report::error::{invalid_data, prefixed};
 use crate::server::storage::Storage;
 use crate::server::storage::backup::Unapplied;
 use crate::server::storage::index::Index;
-use crate::server::{Consensus, Stop};
+use crate::server::{Consensus, SnapshotReader, Stop};
 
 /// Explains why the snapshot `file` cannot be restored.
-fn unusable_snapshot(file: &str, error: io::Error) -> io::Error {
+pub(super) fn unusable_snapshot(file: &str, error: io::Error) -> io::Error {
     let cause = format!("the snapshot {file} cannot be used");
     // An `Unsupported` error already says what to do.
     if error.kind() == ErrorKind::Unsupported {
@@ -45,7 +45,7 @@ fn unusable_snapshot(file: &str, error: io::Error) -> io::Error {
 
 /// The newest snapshot that the journal refers to: its last index, and its name unless it is the
 /// initial state, which has no file.
-fn newest_snapshot(
+pub(super) fn newest_snapshot(
     storage: &mut Storage,
     index: &Index,
 ) -> io::Result<(LogIndex, Option<Snapshot>)> {
@@ -70,6 +70,20 @@ fn newest_snapshot(
     let index = index.start().index;
     let cause = format!("the snapshot for the log after index {index} is missing");
     Err(Stop::Damaged(cause).into_error(ErrorKind::InvalidData))
+}
+
+/// Reads a snapshot for a state that has this `applied_index`. Fails if they do not fit together.
+pub(super) fn load_for(
+    applied: Option<u64>,
+    format: Format,
+    reader: SnapshotReader,
+) -> io::Result<Loaded> {
+    let loaded = (format.load)(reader, Extent::State { applied })?;
+    if loaded.content == Content::Checkpoint && applied.is_none() {
+        let why = "it is for a state on disk, and this state has no `applied_index`";
+        return Err(invalid_data(why));
+    }
+    Ok(loaded)
 }
 
 /// Reads the entries between `applied` and the start of the log window from the journal.
@@ -171,12 +185,7 @@ impl StateRebuilder {
             checksum,
         };
         let (reader, size) = self.storage.open_snapshot(&file_of(&name))?;
-        let loaded = (self.format.load)(reader, Extent::State { applied })?;
-        if loaded.content == Content::Checkpoint && applied.is_none() {
-            let why = "it is for a state on disk, and this state has no `applied_index`";
-            return Err(invalid_data(why));
-        }
-
+        let loaded = load_for(applied, self.format, reader)?;
         self.app.restore(loaded.value)?;
         name.size = size;
         let is_sendable = loaded.content == Content::Full;
