@@ -51,6 +51,8 @@ spec:
             --tls, /secrets/tls/tls.crt, /secrets/tls/tls.key, /secrets/tls/ca.crt,
             --http, "0.0.0.0:8001", --insecure]
           env:
+            # With "1", each pod starts in maintenance, and waits for a restore.
+            - { name: QUORATE_MAINTENANCE, value: "0" }
             - name: ID
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
             - name: POD

@@ -343,12 +343,25 @@ def context(_name: str) -> None:
     assert f"FROM rust:{version}-" in DOCKERFILE
 
 
+def password(_name: str) -> None:
+    """`quorate-node cli` sends the password that the server reads. A stub stands for redis-cli."""
+    stub = Path("redis-cli")
+    stub.write_text('#!/bin/sh\nprintf %s "$REDISCLI_AUTH"\n')
+    stub.chmod(0o755)
+    Path("secret").write_text("\ufeff open sésame \t\r\n\r\n", encoding="utf-8")
+    variables = "SERVER=kv HOST=kv-0 PORT=1 PEER_PORT=2 SEEDS=kv-1:1 INSECURE=1 PASSWORD_FILE=secret"
+    path = f"PATH={Path.cwd()}:{os.environ['PATH']}"
+    sent = output(run("env", path, *variables.split(), ROOT / "deploy/quorate-node", "cli", "PING"))
+    assert sent.decode() == " open sésame", sent
+
+
 SCENARIOS = {
     "kubernetes-kv": kubernetes,
     "kubernetes-files": kubernetes,
     "kubernetes-app": kubernetes_app,
     "systemd": systemd,
     "context": context,
+    "password": password,
     **{f"compose-{server}": compose for server in ["kv", "files", "mesh", "cache"]},
 }
 
