@@ -115,6 +115,33 @@ fn the_notifications_that_the_setting_shows_reach_every_pattern() {
 }
 
 #[test]
+fn the_selection_of_one_client_does_not_silence_the_subscribers_of_other_channels() {
+    let node = Node::alone("raft");
+    let client = &mut node.connect();
+    for (letters, command, name) in [
+        ("Egx", "subscribe", "__keyspace@0__:a"),
+        ("Egx", "psubscribe", "__keyspace@*__:a"),
+        ("Egx", "subscribe", "__keyevent@0__:set"),
+        ("Kg", "psubscribe", "__keyevent@*"),
+    ] {
+        let mut listener = subscribe(&node, command, name);
+        let select = format!("CONFIG SET notify-keyspace-events {letters}");
+        assert_eq!(say(client, &select), "+OK");
+        assert_eq!(say(client, "SET a 1"), "+OK");
+        // This message ends the wait if the event is lost.
+        say(client, &format!("PUBLISH {} lost", name.replace('*', "0")));
+        let heard = listener.answer();
+        assert!(!heard.ends_with("lost"), "{letters}, {name}: {heard}");
+    }
+
+    // A pattern for both kinds of channel follows the selection.
+    let mut listener = subscribe(&node, "psubscribe", "__key*__:*");
+    say(client, "SET a 1");
+    say(client, "DEL a");
+    assert!(listener.answer().ends_with("__keyspace@0__:a\ndel"));
+}
+
+#[test]
 fn a_node_that_had_a_password_does_not_start_without_one_unless_it_is_told_to() {
     let mut node = Node::temporary(1);
     let secret = node.directory.with_extension("secret");

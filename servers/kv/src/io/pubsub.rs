@@ -37,7 +37,7 @@ pub use history::Place;
 use history::{History, Record};
 use matching::Matching;
 pub use name::Name;
-use name::{KEYEVENT, KEYSPACE, Table};
+use name::{KEYEVENT, KEYSPACE, KIND_LEN, Table};
 pub(crate) use outgoing::{Cursor, Outgoing};
 pub use subscriber::{SUBSCRIBED_BYTES_MAX, Subscriber};
 pub use topic::UNREAD_BYTES_MAX;
@@ -347,24 +347,36 @@ impl Inner {
     /// the event's channel.
     fn notify_keyspace(&mut self, key: &[u8], event: &str) {
         use Table::{NoticeChannels, NoticePatterns, Patterns};
-        let (selected, tables): (_, &[Table]) = match self.notifications {
-            Some(selected) => (selected, &[NoticeChannels, NoticePatterns, Patterns]),
-            None => (Notifications::ALL, &[NoticeChannels, NoticePatterns]),
-        };
-        if self.tables.is_empty(tables) || !selected.has_event(event) {
-            return;
-        }
-
-        let event = event.as_bytes();
+        let selection = self.notifications;
+        let (event_name, event) = (event, event.as_bytes());
         let channels = [(b'K', KEYSPACE, key, event), (b'E', KEYEVENT, event, key)];
         for (letter, prefix, subject, message) in channels {
-            if !selected.has(letter) {
+            let is_selected =
+                selection.is_some_and(|it| it.has(letter) && it.has_event(event_name));
+            let tables: &[Table] = if is_selected {
+                &[NoticeChannels, NoticePatterns, Patterns]
+            } else {
+                &[NoticeChannels, NoticePatterns]
+            };
+            if self.tables.is_empty(tables) {
                 continue;
             }
+
             self.text.clear();
             self.text.extend(prefix.iter().chain(subject));
+            // `CONFIG GET` does not show the default, so a client that adds its own letters cannot
+            // keep it for the others. It stays for a name that asks for one event, or for a kind of
+            // channel that the selection does not mention.
+            let keeps_default = |name: &[u8]| {
+                selection.is_none_or(|selection| {
+                    (letter == b'E' && name == self.text)
+                        || (!selection.has(letter) && name.starts_with(&prefix[..KIND_LEN]))
+                })
+            };
             for topic in self.tables.find(tables, Some(&self.text)) {
-                self.batch.add(topic, Some(&self.text), message);
+                if is_selected || keeps_default(&topic.name) {
+                    self.batch.add(topic, Some(&self.text), message);
+                }
             }
         }
     }

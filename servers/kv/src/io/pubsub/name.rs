@@ -12,6 +12,8 @@ use crate::state::command::SubscriptionKind;
 pub(super) const KEYSPACE: &[u8] = b"__keyspace@0__:";
 /// The prefix of Redis's notification channel for an event, whose messages are keys.
 pub(super) const KEYEVENT: &[u8] = b"__keyevent@0__:";
+/// The length of either prefix without its database.
+pub(super) const KIND_LEN: usize = "__keyspace@".len();
 
 /// The shard that is assumed if a position has no `@SHARD`. An unsharded group becomes shard 1 when
 /// it is sharded, so its earlier positions stay valid there.
