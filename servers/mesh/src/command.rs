@@ -388,6 +388,7 @@ fn info(node: &Node, peers: &Peers) -> String {
         ("bytes", node.store.bytes()),
         ("memory", node.store.memory()),
         ("memory_max", node.memory_max.unwrap_or(0)),
+        ("memory_full", node.is_memory_full().into()),
         ("tombstones", node.store.tombstones()),
         // Records that this node holds without owning their keys.
         ("strays", node.store.strays()),

@@ -20,6 +20,7 @@ mod barrier;
 mod coverage;
 mod hello;
 mod link;
+mod memory;
 mod persist;
 mod rank;
 mod receive;
@@ -100,6 +101,8 @@ pub struct Node<D = Folder> {
     /// Whether this node has caught up since it started or was last cut off. It is sent to the
     /// peers as [`Status::is_current`].
     is_current: bool,
+    /// Whether this node discards the copies from its peers, because it has no [`memory`] for them.
+    is_memory_full: bool,
     /// While the disk is full, when to check for free space next.
     next_disk_check: Option<Instant>,
     /// While the members refuse this node, the node whose expulsion it has missed.
@@ -151,6 +154,7 @@ impl<D: Directory> Node<D> {
             is_dirty: false,
             is_unsealed: false,
             has_position: false,
+            is_memory_full: false,
             next_disk_check: None,
             missed_expulsion: None,
             failure: None,
@@ -236,6 +240,7 @@ impl<D: Directory> Node<D> {
         lost.into_iter().for_each(|peer| self.disconnect(peer));
 
         self.watch_disk(now);
+        self.watch_memory();
         self.update_admission();
         self.update_progress();
         self.barrier.advance(now, &mut self.links);
@@ -305,7 +310,7 @@ impl<D: Directory> Node<D> {
     /// does, and until then this node forwards its requests.
     pub fn is_in_sync_with(&self, peer: Id) -> bool {
         let is_in_sync = |link: &Link| {
-            // A node with a full disk discards what it receives, and is not current.
+            // A node without room discards what it receives, and is not current.
             let keeps_up = self.is_current && link.status.is_some_and(|status| status.is_current);
             let has_ours = link.repair.is_in_sync || (link.repair.is_delivered && keeps_up);
             has_ours && link.has_sent_all(self.view())
@@ -326,6 +331,11 @@ impl<D: Directory> Node<D> {
             totals_floor: self.meta.floor.totals,
             positions,
         }
+    }
+
+    /// Whether this node may have discarded records on its present connections, for lack of room.
+    fn discards_copies(&self) -> bool {
+        self.storage.is_full() || self.is_memory_full
     }
 
     /// While the disk is full, checks periodically whether it has room again.
@@ -360,7 +370,7 @@ impl<D: Directory> Node<D> {
     fn update_progress(&mut self) {
         let view = self.view();
         let is_behind = self.links.values().any(|link| !link.has_sent_all(view));
-        if self.meta.is_joining() || is_behind || self.storage.is_full() {
+        if self.meta.is_joining() || is_behind || self.discards_copies() {
             return;
         }
 

@@ -3,6 +3,7 @@
 mod cases;
 mod copies;
 mod identity;
+mod memory;
 mod progress;
 mod reconnection;
 mod simulation;

@@ -74,6 +74,9 @@ impl<D: Directory> Node<D> {
             // On a full disk, records and deltas are discarded. The repair brings them again when
             // the disk has room.
             Frame::Record(_) | Frame::Delta(_) if self.storage.is_full() => Ok(()),
+            Frame::Record(record) if !self.admits_record(record) => Ok(()),
+            // If a delta shrinks its set, the repair brings the smaller record.
+            Frame::Delta(_) if !self.admits_growth() => Ok(()),
             Frame::Record(record) => self.on_record(from, record),
             Frame::Delta(delta) => self.on_delta(from, delta),
             Frame::Message(message) => self.on_message(now, from, message),

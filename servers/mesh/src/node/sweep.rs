@@ -126,10 +126,10 @@ impl<D: Directory> Node<D> {
     }
 
     /// Handles `Confirm`, which follows the strays that `from` hands over. This node declines if
-    /// its disk is full, because it has then discarded them, or if its roster differs, because it
-    /// may then not own them.
+    /// it has no room, because it has then discarded them, or if its roster differs, because it may
+    /// then not own them.
     pub(super) fn on_confirm(&mut self, from: Id, round: u64, view: View) {
-        self.confirm(from, round, view == self.view() && !self.storage.is_full());
+        self.confirm(from, round, view == self.view() && !self.discards_copies());
     }
 
     /// Handles `Prepare`, the first phase of a round of tombstones that `from` leads.
@@ -209,7 +209,9 @@ impl<D: Directory> Node<D> {
     /// The admitted nodes that cannot take part in collecting tombstones now.
     fn missing_nodes(&self) -> MemberSet {
         let mut missing = self.view().admitted - self.ready_peers();
-        if self.is_caught_up() {
+        // A node whose memory is full needs the room of the tombstones. It can take part, because
+        // the records that it has discarded are not in flight, and so revive no key.
+        if self.meta.settled == self.view().members && (self.is_current || self.is_memory_full) {
             missing.remove(self.id.member());
         }
         missing
