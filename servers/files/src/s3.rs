@@ -10,6 +10,7 @@ mod attributes;
 mod bodies;
 mod checksums;
 mod chunked;
+mod controls;
 mod cors;
 mod gate;
 mod headers;

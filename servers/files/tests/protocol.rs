@@ -106,6 +106,11 @@ async fn aborting_a_completed_upload_keeps_the_object() -> Result<()> {
     call(client, &format!("PUT {target}&partNumber=9"), &[], "hello").await?;
     let list = "<CompleteMultipartUpload><Part><PartNumber>9</PartNumber>\
         <ETag>5d41402abc4b2a76b9719d911017c592</ETag></Part></CompleteMultipartUpload>";
+    let unchecked = list.replace("</ETag>", "</ETag><ChecksumSHA512>AAAA</ChecksumSHA512>");
+    refused(
+        call(client, &format!("POST {target}"), &[], unchecked).await,
+        "NotImplemented",
+    );
     let complete = async || call(client, &format!("POST {target}"), &[], list).await;
     assert_eq!(complete().await?, complete().await?);
     refused(
@@ -233,6 +238,18 @@ async fn a_key_is_data_and_stays_text() -> Result<()> {
     let listed = get(server, "?prefix=z").await?;
     assert_eq!(texts(&listed, "Key"), ["z\r\n\x1b"]);
     has(str::from_utf8(&listed)?, "<Key>z&#xD;&#xA;&#x1B;</Key>");
+    // Every kind of listing has such a key, and a key cannot pass for a character reference.
+    put(server, "y%01%EF%BF%BF%23x41%3B", "").await?;
+    call(&server.client, "POST /bucket/y%01?uploads", &[], "").await?;
+    for (query, expected) in [
+        ("prefix=y", "<Key>y&#x1;&#xFFFF;#x41;</Key>"),
+        ("list-type=2&prefix=y%01", "<Prefix>y&#x1;</Prefix>"),
+        ("versions&delimiter=%01", "<Prefix>y&#x1;</Prefix>"),
+        ("uploads", "<Key>y&#x1;</Key>"),
+    ] {
+        let listed = get(server, &format!("?{query}")).await?;
+        has(str::from_utf8(&listed)?, expected);
+    }
     assert!(
         cluster
             .run("trash bucket z")
@@ -265,7 +282,7 @@ async fn a_request_needs_a_signature_and_the_right_also_to_the_source_of_a_copy(
         "x-amz-copy-source: bucket/secret\r\n",
     )
     .await?;
-    assert!(response(unsigned).await.contains("is not signed"));
+    assert!(response(unsigned).await.contains("not signed"));
 
     let exports = cluster.run("key add --write own-* --read shared").await?;
     let values: Vec<_> = exports

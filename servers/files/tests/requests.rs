@@ -367,7 +367,7 @@ async fn nothing_can_be_added_to_a_presigned_url_of_version_2() -> Result<()> {
         // The other operation would fail, because it needs a body.
         ("&x-id=PutObjectTagging", b"a: b", "200 OK"),
         ("&tagging&tagging", b"a: b", "is repeated"),
-        ("", b"x-amz-meta-a: \xff", "is not UTF-8"),
+        ("", b"x-amz-meta-a: \xff", "invalid header: x-amz-meta-a"),
     ] {
         let head = format!("PUT {url}{more} HTTP/1.0\r\ncontent-length: 0\r\n");
         let mut stream = send(server.listen, &head).await?;

@@ -83,8 +83,8 @@ pub(crate) fn texts(xml: &[u8], name: &str) -> Vec<String> {
     let mut texts = Vec::new();
     loop {
         match reader.read_event().unwrap() {
-            Event::Start(tag) if tag.name().as_ref() == name.as_bytes() => {
-                let text = reader.read_text(tag.name()).unwrap().decode().unwrap();
+            Event::Start(tag) if tag.name().as_ref() == name => {
+                let text = reader.read_text(tag.name()).unwrap();
                 texts.push(quick_xml::escape::unescape(&text).unwrap().into_owned());
             }
             Event::Eof => return texts,

@@ -106,10 +106,10 @@ impl S3Access for Api {
     }
 }
 
-/// Makes the checks of a signature that S3 requires and `s3s` omits. For example, with an unsigned
-/// `x-amz-copy-source`, a presigned upload could read any object.
+/// Makes the checks of a signature that S3 requires, and does not rely on `s3s` for any of them. For
+/// example, with an unsigned `x-amz-copy-source`, a presigned upload could read any object.
 fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result {
-    // `s3s` leaves a value that is not UTF-8 out of the signature.
+    // A value that is not UTF-8 cannot be signed.
     let is_binary = |value: &HeaderValue| str::from_utf8(value.as_bytes()).is_err();
     let mut amz_headers = headers
         .iter()
@@ -157,7 +157,7 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
         {
             field(header, "SignedHeaders=")
         }
-        // `s3s` does not check the date in a header of version 2, so it could be replayed for ever.
+        // Version 2 is accepted only in presigned URLs.
         (Some(_), None, None) => {
             return Err(unsupported(
                 "a signature in a header, other than AWS4-HMAC-SHA256",

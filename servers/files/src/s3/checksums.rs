@@ -270,6 +270,7 @@ impl Hashes {
             crc64nvme: is(Algorithm::Crc64Nvme).then(Default::default),
             sha1: is(Algorithm::Sha1).then(Default::default),
             sha256: is(Algorithm::Sha256).then(Default::default),
+            ..ChecksumHasher::default()
         };
         Box::new(Self {
             md5: Md5::new(),

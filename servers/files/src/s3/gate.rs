@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, CONTENT_RANGE, CONTENT_TYPE, EXPECT, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
@@ -23,7 +22,7 @@ use tokio::time::{Sleep, sleep};
 use super::cors::{self, CrossOrigin};
 use super::headers::text;
 use super::request_body::{FREE_BYTES, RequestBody, XML_BYTES_MAX};
-use super::{Api, hosts, rewrite, unsupported};
+use super::{Api, controls, hosts, rewrite, unsupported};
 use crate::lock;
 use crate::server::Node;
 use crate::server::buffers::with_permit;
@@ -70,21 +69,34 @@ pub(crate) struct S3Handler {
     service: S3Service,
 }
 
+/// Builds the service of `s3s`. A signature need not list the headers `from_query`, because it
+/// covers the parameters that they were made from.
+fn service(node: &Arc<Node>, from_query: Vec<String>) -> S3Service {
+    let mut config = S3Config::default();
+    config.xml_max_body_size = XML_BYTES_MAX;
+    // The handlers have the same limit, and advise an upload in parts.
+    config.put_object_max_size = None;
+    // Presigned URLs may be of version 2, which does not sign the parameter `x-id`. So that
+    // parameter must not choose the operation.
+    config.enable_sig_v2 = true;
+    config.operation_id_routing = false;
+    config.unsigned_amz_header_allowlist = from_query;
+
+    let api = Api(Arc::clone(node));
+    let mut builder = S3ServiceBuilder::new(api.clone());
+    builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+    builder.set_auth(api.clone());
+    builder.set_access(api.clone());
+    builder.set_host(api.clone());
+    builder.set_route(api);
+    builder.build()
+}
+
 impl S3Handler {
     pub(crate) fn new(node: &Arc<Node>) -> Self {
-        let api = Api(Arc::clone(node));
-        let mut config = S3Config::default();
-        config.xml_max_body_size = XML_BYTES_MAX;
-
-        let mut builder = S3ServiceBuilder::new(api.clone());
-        builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
-        builder.set_auth(api.clone());
-        builder.set_access(api.clone());
-        builder.set_host(api.clone());
-        builder.set_route(api);
         Self {
             node: Arc::clone(node),
-            service: builder.build(),
+            service: service(node, Vec::new()),
         }
     }
 
@@ -165,12 +177,16 @@ impl S3Handler {
         }
 
         let (mut head, body) = request.into_parts();
-        rewrite::head(&Api(Arc::clone(&self.node)), &mut head).await?;
+        let from_query = rewrite::head(&Api(Arc::clone(&self.node)), &mut head).await?;
         let mut request = Request::from_parts(head, body);
         let wants_attributes = request.headers().contains_key("x-amz-object-attributes");
         request.extensions_mut().insert(request_body.clone());
 
-        let response = self.service.call(request).await;
+        let response = if from_query.is_empty() {
+            self.service.call(request).await
+        } else {
+            service(&self.node, from_query).call(request).await
+        };
         // `s3s` would report a failure to read the body as an internal error.
         request_body.take_failure()?;
         let mut response = response.map_err(|error| s3_error!(InternalError, "{error:?}"))?;
@@ -180,7 +196,7 @@ impl S3Handler {
         if text(response.headers(), "content-type") == Some("application/xml")
             && let Some(xml) = response.body().bytes().filter(|xml| !xml.is_empty())
         {
-            let mut xml = escape_controls(xml);
+            let mut xml = controls::escape(xml);
             // In the response to `GetObjectAttributes`, and only there, an ETag has no quotes.
             if wants_attributes {
                 xml = String::from_utf8_lossy(&xml)
@@ -208,20 +224,4 @@ fn add_request_id(response: &mut Response<Body>) -> u64 {
         *response.body_mut() = [error, end.as_bytes()].concat().into();
     }
     id
-}
-
-/// Writes control characters as character references, as S3 does. Otherwise an XML parser would
-/// turn a carriage return in a key into a line feed.
-fn escape_controls(xml: Bytes) -> Bytes {
-    if xml.iter().all(|byte| *byte >= b' ') {
-        return xml;
-    }
-    let mut escaped = Vec::with_capacity(xml.len());
-    for byte in xml {
-        match byte {
-            b' '.. => escaped.push(byte),
-            _ => escaped.extend(format!("&#x{byte:X};").bytes()),
-        }
-    }
-    escaped.into()
 }

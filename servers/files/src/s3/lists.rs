@@ -11,7 +11,7 @@ use s3s::dto::{self, CommonPrefix, EncodingType};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::uploads::{format_id, parse_id};
-use super::{Reply, access, checksums, etag, tags, timestamp, unsupported};
+use super::{Reply, access, checksums, controls, etag, tags, timestamp, unsupported};
 use crate::client::encode_path;
 use crate::metadata::{Change, Listing, PAGE_MAX, Page, Query, QueryResult, Setting, Summary};
 use crate::server::Node;
@@ -112,7 +112,10 @@ pub(super) async fn create_bucket(
         let tag = Change::Configure(input.bucket, Setting::Tags, tags);
         node.agent.change(tag).await?;
     }
-    Ok(S3Response::new(dto::CreateBucketOutput { location }))
+    Ok(S3Response::new(dto::CreateBucketOutput {
+        location,
+        bucket_arn: None,
+    }))
 }
 
 pub(super) async fn delete_bucket(
@@ -179,6 +182,7 @@ pub(super) async fn list_buckets(
         name: Some(name),
         creation_date: timestamp(created),
         bucket_region: None,
+        bucket_arn: None,
     };
     let buckets = Some(buckets.into_iter().take(limit).map(to_dto).collect());
     Ok(S3Response::new(dto::ListBucketsOutput {
@@ -230,7 +234,7 @@ impl Encoding {
 
     fn encode(self, text: &str) -> Option<String> {
         Some(match self {
-            Self::Plain => text.to_owned(),
+            Self::Plain => controls::mark(text),
             Self::Url => encode_path(text),
         })
     }

@@ -105,7 +105,8 @@ fn hide(headers: &mut HeaderMap, names: &[String]) -> S3Result {
 }
 
 /// Turns `x-amz-*` parameters into headers, and hides the headers that `s3s` cannot parse.
-pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result {
+/// Returns the names of the headers that were parameters.
+pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result<Vec<String>> {
     let headers = &mut head.headers;
     let query = parameters(&head.uri);
 
@@ -117,11 +118,13 @@ pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result {
         return Err(s3_error!(InvalidArgument, "the header {name} is reserved"));
     }
 
+    let mut from_query = Vec::new();
     for (name, value) in query_headers(&query) {
         if headers.get(&name).is_some_and(|sent| sent != value) {
             return Err(s3_error!(InvalidArgument, "{name:?} has two values"));
         }
         set(headers, &name, value)?;
+        from_query.push(name);
     }
 
     let authorization = text(headers, "authorization").unwrap_or_default();
@@ -148,7 +151,7 @@ pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result {
         set(&mut head.headers, "authorization", &authorization)?;
         hide(&mut head.headers, &signed_unparsable)?;
     }
-    Ok(())
+    Ok(from_query)
 }
 
 /// Signs a request again, without the `hidden` headers and for the default region. Returns the new

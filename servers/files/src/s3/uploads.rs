@@ -15,7 +15,7 @@ use super::bodies::{self, Source};
 use super::checksums::{self, Claims, Hashes, fields, fill, stated};
 use super::headers::{self, condition, text};
 use super::request_body::RequestBody;
-use super::{Reply, etag, lists, name, objects, timestamp};
+use super::{Reply, etag, lists, name, objects, timestamp, unsupported};
 use crate::agent::Reader;
 use crate::metadata::{
     Algorithm, Answer, Change, Checksum, Completion, Content, Name, PARTS_MAX, Query, QueryResult,
@@ -225,6 +225,16 @@ fn select_parts<'a>(
     for mut listed in listed {
         let number = part_number(listed.part_number.unwrap_or(0))?;
         let part = upload.parts.get(&number).ok_or(Error::InvalidPart)?;
+        let others = [
+            &listed.checksum_md5,
+            &listed.checksum_sha512,
+            &listed.checksum_xxhash3,
+            &listed.checksum_xxhash64,
+            &listed.checksum_xxhash128,
+        ];
+        if others.into_iter().flatten().any(|it| !it.is_empty()) {
+            return Err(unsupported("a part's checksum by MD5, SHA-512 or XXHash"));
+        }
         // The ETag must match, and so must any checksum that the client lists.
         if listed.e_tag != etag(&part.etag)
             || stated(fields!(listed))
