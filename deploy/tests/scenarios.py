@@ -349,7 +349,7 @@ def password(_name: str) -> None:
     stub.write_text('#!/bin/sh\nprintf %s "$REDISCLI_AUTH"\n')
     stub.chmod(0o755)
     Path("secret").write_text("\ufeff open sésame \t\r\n\r\n", encoding="utf-8")
-    variables = "SERVER=kv HOST=kv-0 PORT=1 PEER_PORT=2 SEEDS=kv-1:1 INSECURE=1 PASSWORD_FILE=secret"
+    variables = "SERVER=kv HOST=kv PORT=1 PEER_PORT=2 SEEDS=kv:1 INSECURE=1 PASSWORD_FILE=secret"
     path = f"PATH={Path.cwd()}:{os.environ['PATH']}"
     sent = output(run("env", path, *variables.split(), ROOT / "deploy/quorate-node", "cli", "PING"))
     assert sent.decode() == " open sésame", sent
