@@ -183,8 +183,8 @@ fn by_node(mut call: Call<'_>, kind: Kind, path: &Path, output: &mut Output) -> 
     )))
 }
 
-/// The time and the first bytes of a node's file, or of the lists in a host's directory. Each backup
-/// changes one of them, because its files begin with a random salt.
+/// The time and the first bytes of a node's file, or of the lists in a host's directory. Each
+/// backup changes one of them, because its files begin with a random salt.
 fn stamps(path: &Path) -> BTreeMap<PathBuf, (SystemTime, Vec<u8>)> {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let lists = entries.filter(|entry| entry.file_name().to_str().is_some_and(GroupList::has_name));

@@ -124,8 +124,8 @@ fn group_of(host: &Host) -> Option<Handle<Counter>> {
     host.group("a").ok()
 }
 
-/// Runs the current test again. With `private`, it gets a file system of 128 MiB at that path, which
-/// no other process sees.
+/// Runs the current test again. With `private`, it gets a file system of 128 MiB at that path,
+/// which no other process sees.
 pub(crate) fn this_test(private: Option<&Path>) -> Command {
     let program = env::current_exe().unwrap();
     let mut command = Command::new(&program);

@@ -106,8 +106,8 @@ impl S3Access for Api {
     }
 }
 
-/// Makes the checks of a signature that S3 requires, and does not rely on `s3s` for any of them. For
-/// example, with an unsigned `x-amz-copy-source`, a presigned upload could read any object.
+/// Makes the checks of a signature that S3 requires, and does not rely on `s3s` for any of them.
+/// For example, with an unsigned `x-amz-copy-source`, a presigned upload could read any object.
 fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result {
     // A value that is not UTF-8 cannot be signed.
     let is_binary = |value: &HeaderValue| str::from_utf8(value.as_bytes()).is_err();

@@ -18,8 +18,8 @@ pub(crate) const OF_MAINTENANCE: &str = "maintenance.files";
 /// What a copy leaves free. The journal grows in segments of 8 MiB.
 const FREE_BYTES_MIN: u64 = 32 << 20;
 
-/// Whether a folder is one for staged copies. An operator's own folder may have such a name too, but
-/// has no socket beside it.
+/// Whether a folder is one for staged copies. An operator's own folder may have such a name too,
+/// but has no socket beside it.
 pub(crate) fn is_staging(folder: &Path) -> bool {
     (folder.ends_with(OUTGOING) || folder.ends_with(OF_MAINTENANCE))
         && folder.with_file_name(socket::NAME).exists()

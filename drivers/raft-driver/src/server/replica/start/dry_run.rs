@@ -66,8 +66,8 @@ pub(crate) fn decide_recovery(
     origin.decide_recovery(raft.node(), lost, &roster, survivor.last, decide)
 }
 
-/// Fails unless the state fits what the log builds on: the newest snapshot, or else the first state.
-/// It changes neither.
+/// Fails unless the state fits what the log builds on: the newest snapshot, or else the first
+/// state. It changes neither.
 fn check_base(
     app: &dyn App,
     (settings, format): (&Settings, Format),
