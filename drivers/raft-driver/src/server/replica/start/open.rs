@@ -124,6 +124,15 @@ pub(super) fn unrecoverable(error: RecoverError) -> io::Error {
     }
 }
 
+/// The error for a state on disk that has applied more than the log has.
+pub(super) fn ahead_of_log(applied: LogIndex, last: LogIndex) -> io::Error {
+    let cause = format!(
+        "the state has applied index {applied}, and the log ends at {last}, so they do not belong \
+         together"
+    );
+    Stop::Mismatched(cause).into_error(io::ErrorKind::InvalidData)
+}
+
 impl ReplayedJournal {
     /// Reads and replays the journal of a standalone node.
     pub(crate) fn read(engine: Engine, storage: &Storage, settings: &Settings) -> io::Result<Self> {
@@ -264,8 +273,7 @@ impl Replica {
         let mut state = StateRebuilder {
             app: parts.app,
             format,
-            // A database would be scanned at each start, until its first command.
-            is_compared: compares_states && !format.is_compared_as_stream(),
+            is_compared: format.has_comparable_first_state() && settings.compares_states,
             storage: storage.detach(),
             roster: Roster::default(),
             snapshot: None,
@@ -377,11 +385,7 @@ impl Replica {
         if let Some(ahead) =
             applied_at_start.filter(|index| *index > last && origin.prepared.is_none())
         {
-            let cause = format!(
-                "the state has applied index {ahead}, and the log ends at {last}, so they \
-                 do not belong together"
-            );
-            return Err(Stop::Mismatched(cause).into_error(io::ErrorKind::InvalidData));
+            return Err(ahead_of_log(ahead, last));
         }
 
         let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)
