@@ -91,7 +91,9 @@ fn check_base(
         Some(applied) => applied == 0 && stored.version == format.version,
         None => !stored.has_copy(storage)?,
     };
-    if must_be_equal && app.digest(Occasion::FirstState)(storage).is_ok_and(|own| own.content != stored.content) {
+    if must_be_equal
+        && app.digest(Occasion::FirstState)(storage).is_ok_and(|own| own.content != stored.content)
+    {
         let cause = "the log builds on another first state than the program has passed";
         return Err(Stop::Mismatched(cause.into()).into_error(io::ErrorKind::InvalidData));
     }
