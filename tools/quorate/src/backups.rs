@@ -75,7 +75,7 @@ pub(crate) fn write(
     let mut disk = Disk::new(path, &arguments.directory).map_err(unwritten)?;
     call.send(kind.operation(None))?;
     let result = download(&mut call, &mut disk, &unwritten, output)?;
-    let written = disk.finish().map_err(unwritten)?;
+    let written = disk.finish(result.is_ok()).map_err(unwritten)?;
     if result.is_ok() && written.files.is_empty() && written.list.is_none() {
         return Err(unwritten(io::Error::other("the node has sent no file")));
     }
@@ -229,7 +229,8 @@ pub(crate) fn restore(
         reply => call::end(reply)?,
     }
     if is_dry_run {
-        contents::check(&path, None, output)?;
+        // The node has judged whether the files are confirmed.
+        contents::describe(&source, None, output).map_err(|error| unreadable(&path, &error))?;
     }
     Ok(())
 }

@@ -26,15 +26,28 @@ pub(crate) fn unreadable(path: &Path, error: &io::Error) -> Exit {
 
 /// Verifies a backup, or one group of it, and adds what it records to `output`.
 pub(crate) fn check(path: &Path, group: Option<&str>, output: &mut Output) -> Result<(), Exit> {
-    let mut check = || {
-        let source = Source::open(path)?;
-        if source.is_of_node() || group.is_some() {
-            describe_file(&source, file_of(&source, group)?, output)
-        } else {
-            describe_host(&source, output)
-        }
-    };
-    check().map_err(|error| unreadable(path, &error))
+    let described = Source::open(path).and_then(|source| describe(&source, group, output));
+    if described.map_err(|error| unreadable(path, &error))? {
+        return Ok(());
+    }
+    Err(Exit::Refused(
+        "no host-ID.groups confirms some files, so a restore refuses them; they may be left from an \
+         earlier or interrupted backup, or their host's host-ID.groups was not copied"
+            .into(),
+    ))
+}
+
+/// Like [`check`], for a backup that is open. Returns false if it has unconfirmed files.
+pub(crate) fn describe(
+    source: &Source,
+    group: Option<&str>,
+    output: &mut Output,
+) -> io::Result<bool> {
+    if source.is_of_node() || group.is_some() {
+        describe_file(source, file_of(source, group)?, output).map(|()| true)
+    } else {
+        describe_host(source, output)
+    }
 }
 
 /// Writes the state in a backup into a new file.
@@ -123,6 +136,7 @@ struct Group<'a> {
     name: &'a str,
     kind: &'a str,
     bytes: u64,
+    fingerprint: String,
     contents: Contents,
 }
 
@@ -138,6 +152,7 @@ fn read_host(source: &Source) -> io::Result<(Vec<Group<'_>>, Vec<GroupList>)> {
                 name,
                 kind,
                 bytes: part.bytes,
+                fingerprint: backup_files::fingerprint(part.bytes, part.read_from(0)?)?,
                 contents: backup_files::check(source.clone(), file).map_err(within)?,
             });
         }
@@ -150,7 +165,8 @@ fn read_host(source: &Source) -> io::Result<(Vec<Group<'_>>, Vec<GroupList>)> {
     Ok((groups, lists))
 }
 
-fn describe_host(source: &Source, output: &mut Output) -> io::Result<()> {
+/// Returns false if the backup has lists, and none of them confirms some file.
+fn describe_host(source: &Source, output: &mut Output) -> io::Result<bool> {
     let (groups, lists) = read_host(source)?;
     let mut clusters = BTreeSet::from_iter(
         groups
@@ -165,10 +181,17 @@ fn describe_host(source: &Source, output: &mut Output) -> io::Result<()> {
         .iter()
         .filter(|list| clusters.contains(&*list.cluster));
     let present = BTreeSet::from_iter(groups.iter().map(|group| group.name));
-    let missing = lists.max_by_key(|list| list.version).map(|list| {
-        let listed = list.groups.iter().map(String::as_str);
+    let missing = lists.clone().max_by_key(|list| list.version).map(|list| {
+        let listed = list.groups.keys().map(String::as_str);
         Vec::from_iter(listed.filter(|name| !present.contains(name)))
     });
+    let is_unconfirmed = |group: &&Group<'_>| {
+        let mut written = lists
+            .clone()
+            .filter_map(|list| list.groups.get(group.name)?.as_ref());
+        missing.is_some() && !written.any(|it| *it == group.fingerprint)
+    };
+    let unconfirmed = Vec::from_iter(groups.iter().filter(is_unconfirmed).map(|it| it.name));
 
     let cluster = Some(Vec::from_iter(clusters).join(",")).filter(|it| !it.is_empty());
     let first = groups.first().map(|group| &group.contents);
@@ -185,8 +208,13 @@ fn describe_host(source: &Source, output: &mut Output) -> io::Result<()> {
                 Some(names) => names.join(","),
             }
         ),
-        String::new(),
     ]);
+    if !unconfirmed.is_empty() {
+        output
+            .lines
+            .push(format!("unconfirmed groups: {}", unconfirmed.join(",")));
+    }
+    output.lines.push(String::new());
     let header = [
         "GROUP",
         "KIND",
@@ -204,10 +232,11 @@ fn describe_host(source: &Source, output: &mut Output) -> io::Result<()> {
         "members": first.map(|contents| &contents.members),
         "bytes": bytes,
         "missing_groups": missing,
+        "unconfirmed_groups": unconfirmed,
         "groups": Vec::from_iter(groups.iter().map(Group::value)),
     });
     output.set("backup", value);
-    Ok(())
+    Ok(unconfirmed.is_empty())
 }
 
 impl Group<'_> {

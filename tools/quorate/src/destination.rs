@@ -114,11 +114,13 @@ impl<'a> Disk<'a> {
     }
 
     /// Gives the remaining files their names. Call it once the node has sent all that it has.
-    pub(crate) fn finish(mut self) -> io::Result<Written> {
+    pub(crate) fn finish(mut self, has_succeeded: bool) -> io::Result<Written> {
         for file in mem::take(&mut self.large) {
             self.complete(file)?;
         }
-        if let Some((file, list)) = self.list {
+        // If nothing has arrived, the earlier list still confirms the files in the folder.
+        let has_files = !self.written.files.is_empty();
+        if let Some((file, list)) = self.list.filter(|_| has_succeeded || has_files) {
             file.publish()?;
             self.written.list = Some(list);
         }
@@ -206,12 +208,13 @@ impl Destination for Disk<'_> {
     }
 }
 
-/// Fails if a rename to this path would replace a link, a pipe or a device.
+/// Fails if the path is a link, a pipe or a device. A rename would replace it, and a link could
+/// lead root into a folder that another user has chosen.
 pub(crate) fn check_replaceable(path: &Path) -> io::Result<()> {
-    if !path.is_dir() && fs::symlink_metadata(path).is_ok_and(|found| !found.is_file()) {
+    if fs::symlink_metadata(path).is_ok_and(|found| !found.is_file() && !found.is_dir()) {
         return Err(io::Error::other(
-            "it exists, and is no regular file; to write through it, use `backup -` and redirect \
-             the output",
+            "it exists, and is no regular file or directory; give the path that it leads to, or use \
+             `backup -` and redirect the output",
         ));
     }
     Ok(())

@@ -94,11 +94,13 @@ fn list_directory(path: &Path) -> io::Result<BTreeMap<String, Part>> {
 }
 
 fn list_archive(archive: &Part) -> io::Result<BTreeMap<String, Part>> {
+    // Two blocks of zeros end an archive, so each entry has at least those after it.
+    const END_BYTES: u64 = 2 * 512;
     let mut parts = BTreeMap::new();
     for entry in tar::Archive::new(File::open(&archive.path)?).entries_with_seek()? {
         let entry = entry?;
         let (offset, bytes) = (entry.raw_file_position(), entry.size());
-        if offset.saturating_add(bytes) > archive.bytes {
+        if offset.saturating_add(bytes).saturating_add(END_BYTES) > archive.bytes {
             return Err(io::Error::other("the archive is cut off; use another copy"));
         }
         if let Some(name) = part_name(&entry.path()?) {

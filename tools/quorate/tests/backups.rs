@@ -72,7 +72,8 @@ fn a_backup_replaces_a_regular_file_and_no_pipe_link_or_file_of_the_node() {
     symlink("file", at("link")).unwrap();
     success(Command::new("mkfifo").arg(at("pipe")).output().unwrap());
 
-    for words in ["pipe", "link", "pipe --by-node", "link --by-node"] {
+    symlink(".", at("loop")).unwrap();
+    for words in ["pipe", "link", "loop", "pipe --by-node", "link --by-node"] {
         assert_failure(&back_up(words), 1, "use `backup -`");
     }
     for words in ["data/lock", "data/new", "data"] {
@@ -86,7 +87,7 @@ fn a_backup_replaces_a_regular_file_and_no_pipe_link_or_file_of_the_node() {
         success(back_up(words));
         assert_eq!((restored(&at("file")), mode(&at("file"))), (7, 0o600));
     }
-    assert_eq!(names(root.path()), ["data", "file", "link", "pipe"]);
+    assert_eq!(names(root.path()), ["data", "file", "link", "loop", "pipe"]);
 }
 
 #[test]

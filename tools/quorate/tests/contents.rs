@@ -139,4 +139,28 @@ fn the_backup_of_a_host_opens_as_a_directory_and_as_an_archive() {
     }
     fs::write(archive, &streamed[..520]).unwrap();
     fails(archive, "check", 1, "cut off");
+    fs::write(archive, &streamed[..streamed.len() - 1024]).unwrap();
+    fails(archive, "check", 1, "cut off");
+}
+
+#[test]
+fn a_file_that_is_left_from_an_earlier_backup_of_a_host_fails_the_check() {
+    let root = tempdir().unwrap();
+    let [data, folder, kept] = &["data", "folder", "kept"].map(|it| root.path().join(it));
+    let running = single_host(data, &["a", "b"]);
+    let (back_up, file) = (format!("backup {}", folder.display()), "b.counter.backup");
+    succeeds(data, &back_up);
+    fs::copy(folder.join(file), kept).unwrap();
+    let group = running.group::<Counter>("b").unwrap();
+    group.execute(&7).wait().unwrap();
+    succeeds(data, &back_up);
+
+    fs::rename(kept, folder.join(file)).unwrap();
+    fails(folder, "check", 1, "no host-ID.groups confirms");
+    let said = command(folder, "check").output().unwrap().stdout;
+    assert!(
+        String::from_utf8(said)
+            .unwrap()
+            .contains("unconfirmed groups: b\n")
+    );
 }

@@ -120,6 +120,22 @@ fn the_other_files_arrive_if_the_backup_of_a_group_fails() {
     assert_eq!((order.len(), &*order[2]), (3, &b"host-1.groups"[..]));
 }
 
+#[test]
+fn a_backup_that_fails_for_all_groups_leaves_the_earlier_one_whole() {
+    let root = tempdir().unwrap();
+    let (data, saved) = (&root.path().join("data"), &root.path().join("saved"));
+    let running = host(1, data).kind("fragile", |_| Ok(Fragile(false)));
+    let running = running.bootstrap(&[(1, address())]).unwrap();
+    eventually(data, "create --group m --kind fragile", "");
+    let back_up = format!("backup {}", saved.display());
+    succeeds(data, &back_up);
+
+    let fragile = running.group::<Fragile>("m").unwrap();
+    fragile.execute(&()).wait().unwrap();
+    fails(data, &back_up, 1, "it is broken");
+    succeeds(saved, "check");
+}
+
 /// A state that cannot be written after its first command.
 #[derive(Clone, serde::Serialize, serde::Deserialize)]
 struct Fragile(#[serde(serialize_with = "unless_broken")] bool);

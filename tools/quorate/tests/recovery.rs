@@ -121,3 +121,29 @@ fn the_dry_run_refuses_the_databases_that_the_recovery_refuses() {
     refuses(Database { owner, ..kept }, "the state belongs to cluster");
     assert_eq!(objection(data, own, lost, kept), None);
 }
+
+#[test]
+fn a_restore_and_its_dry_run_refuse_a_database_that_is_in_use() {
+    let root = tempdir().unwrap();
+    let [data, drill, saved] = &["data", "drill", "saved"].map(|it| root.path().join(it));
+    let node = builder(1, data).bootstrap(&[(1, &address())], Database::default());
+    let node = node.unwrap();
+    node.execute(&()).wait().unwrap();
+    succeeds(data, &format!("backup {}", saved.display()));
+    let used = node.read(|database| *database).wait().unwrap();
+
+    fs::create_dir(drill).unwrap();
+    succeeds(drill, "maintenance");
+    let held = builder(1, drill).listen(&address());
+    let start = thread::spawn(move || held.start(used).map(drop));
+    wait_until(|| {
+        String::from_utf8_lossy(&command(drill, "status").output().unwrap().stderr)
+            .contains("is in maintenance")
+    });
+    for option in [" --dry-run", ""] {
+        let restore = format!("restore {} --as copy{option}", saved.display());
+        fails(drill, &restore, 1, "aside");
+    }
+    command(drill, "maintenance --end").output().unwrap();
+    drop(start.join().unwrap());
+}

@@ -3,7 +3,7 @@
 //! The public items are not a stable API.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 
 use node_io::{ClusterId, Directory};
@@ -118,8 +118,9 @@ pub struct GroupList {
     pub cluster: String,
     /// The version of the host's catalog. The highest is the newest.
     pub version: u64,
-    /// All groups of that cluster.
-    pub groups: Vec<String>,
+    /// All groups of that cluster, each with the [`fingerprint`] of its file if this backup has
+    /// written one.
+    pub groups: BTreeMap<String, Option<String>>,
 }
 
 impl GroupList {
@@ -142,9 +143,18 @@ impl GroupList {
         Ok(GroupList {
             cluster: ClusterId::new(manifest.cluster).to_string(),
             version: manifest.version,
-            groups: manifest.groups.into_keys().collect(),
+            groups: manifest.groups,
         })
     }
+}
+
+/// The text by which a list confirms a group's file of `len` bytes.
+///
+/// # Errors
+///
+/// The file cannot be read.
+pub fn fingerprint(len: u64, file: impl Read) -> io::Result<String> {
+    host::fingerprint_from(len, file)
 }
 
 /// Whether a file of this name belongs to a host's backup.

@@ -156,7 +156,7 @@ use super::sync;
 pub(super) use backup::is_part;
 pub use builder::Builder;
 pub use handle::{GroupError, Host};
-pub(super) use manifest::Manifest;
+pub(super) use manifest::{Manifest, fingerprint_from};
 pub use placement::Placement;
 pub use setup::Replica;
 pub use status::{Group, Peer, Status};

@@ -27,7 +27,10 @@ pub(crate) fn is_staging(folder: &Path) -> bool {
 
 /// Fails unless a copy in this folder may grow by so many bytes.
 pub(crate) fn check_room(folder: &Path, bytes: u64) -> io::Result<()> {
-    if free_bytes(folder).is_some_and(|free| free < FREE_BYTES_MIN + bytes) {
+    // The folder is gone if the copy has had to give way, but its writer still has the file.
+    if !folder.is_dir()
+        || free_bytes(folder).is_some_and(|free| free < FREE_BYTES_MIN.saturating_add(bytes))
+    {
         return Err(no_room());
     }
     Ok(())
