@@ -71,7 +71,7 @@ impl Default for Assumptions {
 /// let sample = exchange.judge(Instant::from_micros(5_000), &answer, &Assumptions::default()).unwrap();
 /// assert_eq!(sample.estimate.offset.as_micros(), 1_799_999_999_997_000);
 /// assert_eq!(sample.delay, Duration::from_millis(4));
-/// // Half the delay, this clock's precision, and a microsecond each for the server's and for drift.
+/// // Half the delay, this clock's precision, and 1 µs each for the server's and for drift.
 /// assert_eq!(sample.estimate.error, Duration::from_micros(3_002));
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

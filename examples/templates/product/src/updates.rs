@@ -116,11 +116,15 @@ pub async fn take_turns(
     let mut logged = Reason::NothingToDo;
     loop {
         let next = |state: &State| {
+            // An outvoted board is not current. It takes part, because the update may be the cure.
+            if !node.is_current() && !node.is_outvoted() {
+                return None;
+            }
             let voters: Vec<u8, MEMBERS_MAX> = node.voters()?.map(|id| id.value() as u8).collect();
             let step = updater.next(&state.turns, &voters, Instant::now().as_millis());
             (step != Step::Wait(logged)).then_some(step)
         };
-        match node.wait_for_current(next).await {
+        match node.wait_for(next).await {
             Step::Wait(reason) => {
                 log(reason);
                 logged = reason;
