@@ -102,6 +102,12 @@ where
         }
     }
 
+    /// Asks for a compaction, because the log window has no room for a membership change.
+    #[cfg(feature = "runner")]
+    pub(crate) const fn note_lack_of_room(&mut self) {
+        self.snapshots.note_lack_of_room();
+    }
+
     /// Whether the initial members do not all vote yet.
     #[cfg(feature = "runner")]
     pub(crate) const fn is_bootstrapping(&self) -> bool {

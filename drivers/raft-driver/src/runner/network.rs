@@ -112,8 +112,10 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         }
         if let Some((from, bytes)) = message {
             node.handle(now, from, bytes, &mut callback(handle, timer, outbox))?;
-            if let Some(raft) = node.raft_mut() {
-                membership::handle(raft, now, bytes);
+            if let Some(raft) = node.raft_mut()
+                && membership::handle(raft, now, bytes)
+            {
+                node.note_lack_of_room();
             }
         }
 
@@ -138,7 +140,9 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                     call.settle(Stage::Done, error);
                     handle.shared.wake_callers();
                 } else if is_due(stage) {
-                    request.attempt(node.raft_mut(), now, outbox);
+                    if request.attempt(node.raft_mut(), now, outbox) {
+                        node.note_lack_of_room();
+                    }
                     // No reply comes, so the attempt is repeated like a refused call.
                     call.stage.set(Stage::Refused);
                 }
