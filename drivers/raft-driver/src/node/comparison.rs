@@ -247,7 +247,8 @@ impl<const N: usize> Comparison<N> {
 
         let mut notice = None;
         if self.configuration != configuration(raft) {
-            // The members have changed, and with them the log, so another comparison follows.
+            // The members have changed. The leader may have opened after that, and not open again.
+            self.is_wanted |= self.stage >= Stage::Waiting;
             if self.stage != Stage::Skipped {
                 self.stage = Stage::Idle;
             }

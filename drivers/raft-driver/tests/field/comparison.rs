@@ -141,6 +141,30 @@ fn answer_that_overtakes_the_opening_counts() {
 }
 
 #[test]
+fn board_whose_opening_overtakes_a_change_of_members_asks_again() {
+    let mut field = Field::house(1, 5);
+    let [leader, late, erased] = [0, 1, 2].map(|it| (field.leader() + it) % 5);
+    field.boards[late].node = None;
+    field.erase(erased);
+    field.settle();
+    field.run(2 * PAUSE_MILLIS);
+    field.turn(leader, None, Some(spend(1)));
+    let id = field.boards[late].id;
+    let is_opening = |it: &&Frame| (it.0, it.1, it.2[0]) == (leader, id, COMPARISON);
+    let opening = (0..20).find_map(|_| {
+        field.run(STEP_MILLIS);
+        field.air.iter().find(is_opening).cloned()
+    });
+    field.run(200);
+
+    field.boards[late].firmware.reading = 1;
+    field.start(late);
+    field.deliver(&opening.unwrap());
+    field.run(3 * PAUSE_MILLIS);
+    assert_eq!(field.outvoted(), [late]);
+}
+
+#[test]
 fn boards_save_once_in_twenty_election_timeouts_and_only_after_changes() {
     let mut field = Field::house(1, 3);
     for node in field.boards.iter_mut().flat_map(|board| &mut board.node) {

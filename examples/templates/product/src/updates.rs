@@ -167,6 +167,7 @@ async fn reset() -> ! {
 pub async fn clear_failure(node: Node) {
     match node.peek(|state| state.turns.clear_command()).flatten() {
         Some(command) if execute(node, command).await => info!("the failure is cleared"),
+        Some(_) if node.is_outvoted() => warn!("this board is outvoted, and learns no outcome"),
         Some(_) => warn!("the group does not answer; try again"),
         None => info!("this board knows of no failed update"),
     }
