@@ -1,7 +1,8 @@
 //! A replicated SQLite. Every member runs the same statements on a database of its own.
 //!
-//! [`store`] is the state machine, and [`snapshot`] copies its database. [`guard`] runs the clients'
-//! [`statement`]s, and with [`functions`] sees to it that they do the same on every member.
+//! [`store`] is the state machine, and [`snapshot`] copies its database. [`guard`] runs the
+//! clients' [`statement`]s, and with [`functions`] sees to it that they do the same on every
+//! member.
 
 mod functions;
 mod guard;

@@ -330,7 +330,8 @@ macro_rules! cluster_test {
                 .unwrap();
             work::<1>(&mut cluster, 4, model);
 
-            // Member 3 misses a command that fits only the old schema, until it has the new program.
+            // Member 3 misses a command that fits only the old schema, until it has the new
+            // program.
             cluster.kill(3);
             note(&mut cluster, "INSERT INTO notes VALUES (1, 'old')");
             for id in [3, 1, 2, 4] {

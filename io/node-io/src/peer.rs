@@ -38,9 +38,9 @@
 //!
 //! When its certificates change or expire, a node from [`Peers::open`] tries them with each member
 //! that it has reached before. A trial is a TLS handshake without a greeting, so it replaces no
-//! connection. If either end refuses the other's certificate, the node has an [`Alarm`] until a later
-//! trial succeeds. The member sees the failure and makes trials of its own, so it has the alarm too.
-//! A member that is down raises none, and is tried when it returns.
+//! connection. If either end refuses the other's certificate, the node has an [`Alarm`] until a
+//! later trial succeeds. The member sees the failure and makes trials of its own, so it has the
+//! alarm too. A member that is down raises none, and is tried when it returns.
 //!
 //! # Rollback detection
 //!
@@ -57,13 +57,13 @@
 //! # Restored and recovered clusters
 //!
 //! Such a cluster has a [`Lineage`], which names the cluster that its data comes from. It is either
-//! that cluster's *successor* or a *copy* of it, as the operator states. [`Lineage::decide`] settles
-//! that once, at the first node, and the other members learn it from their handshakes.
+//! that cluster's *successor* or a *copy* of it, as the operator states. [`Lineage::decide`]
+//! settles that once, at the first node, and the other members learn it from their handshakes.
 //!
 //! - A copy stops no node of a running cluster, wherever it runs later.
 //! - A successor is not created while a voter of its predecessor or another successor answers. Once
-//!   it exists, it stops each node of the predecessor that it meets, and probes their addresses each
-//!   second. So a successor that was created during a partition stops the old majority later.
+//!   it exists, it stops each node of the predecessor that it meets, and probes their addresses
+//!   each second. So a successor that was created during a partition stops the old majority later.
 //!
 //! Two successors of one cluster can be created while they cannot reach each other. When they meet:
 //!
@@ -77,8 +77,9 @@
 //! # Federations
 //!
 //! Clusters that serve together, such as shards, can [name a *federation*](Peers::set_federation).
-//! A successor that was [restored from one](Lineage::restore_federation) stops every node of it that
-//! it meets, and none of them stops it. That includes clusters that are younger than the backup.
+//! A successor that was [restored from one](Lineage::restore_federation) stops every node of it
+//! that it meets, and none of them stops it. That includes clusters that are younger than the
+//! backup.
 
 mod alarm;
 mod closed;

@@ -222,10 +222,10 @@ where
     /// Replaces the applied part of the log with a snapshot of the state, and returns whether it
     /// did.
     ///
-    /// It does nothing while another snapshot is being stored, or while a member catches up from the
-    /// current one. [`serve`](Node::serve) compacts by itself when the log window is half full, but
-    /// first waits for members that lack entries. This call ends that wait, and the next `serve`
-    /// then compacts what was applied meanwhile.
+    /// It does nothing while another snapshot is being stored, or while a member catches up from
+    /// the current one. [`serve`](Node::serve) compacts by itself when the log window is half full,
+    /// but first waits for members that lack entries. This call ends that wait, and the next
+    /// `serve` then compacts what was applied meanwhile.
     ///
     /// # Errors
     ///

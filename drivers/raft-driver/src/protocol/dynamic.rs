@@ -1,8 +1,8 @@
 //! A protocol as a trait object, so that the server is compiled once for all protocols.
 //!
 //! An [`Engine`] is the factory for one protocol. It creates a [`Stored`], into which the server
-//! replays its journal (its write-ahead log). The `Stored` is then turned into a running [`DynProtocol`]
-//! protocol. The *window* is the part of the log that is in memory.
+//! replays its journal (its write-ahead log). The `Stored` is then turned into a running
+//! [`DynProtocol`] protocol. The *window* is the part of the log that is in memory.
 
 use std::any::Any;
 
@@ -19,8 +19,8 @@ const RAFT_PREFIX: &str = "cluster";
 /// The most members of a [`Machine`].
 pub(crate) const SMALL_MEMBERS_MAX: usize = 7;
 
-/// A Raft node for at most seven members. As the parameter of a [builder](crate::server::BuilderOf) it
-/// selects Raft, whose servers have room for [`CLUSTER_MEMBERS_MAX`] members.
+/// A Raft node for at most seven members. As the parameter of a [builder](crate::server::BuilderOf)
+/// it selects Raft, whose servers have room for [`CLUSTER_MEMBERS_MAX`] members.
 pub type Machine = Raft<Vec<u8>, SMALL_MEMBERS_MAX>;
 
 /// A protocol that a server can run.

@@ -3,8 +3,8 @@
 //! A transport keeps one `Dialer` for each peer, and reports how each attempt has ended. The dialer
 //! opens no socket. It computes the backoff and the time for a dial.
 //!
-//! For this crate's transports it also looks up the peer's name, and tells its [`Resolver`] at which
-//! address the handshake has succeeded or found another node.
+//! For this crate's transports it also looks up the peer's name, and tells its [`Resolver`] at
+//! which address the handshake has succeeded or found another node.
 
 use std::io;
 use std::net::SocketAddr;

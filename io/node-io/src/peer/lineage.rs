@@ -206,12 +206,13 @@ impl Lineage {
         self.inherit_with_members(directory, &self.addresses.clone());
     }
 
-    /// As [`inherit`](Self::inherit), for a proposal with addresses from a [`History`](super::History)
-    /// that outlives recoveries. `members` has only those that the predecessor itself has stored.
+    /// As [`inherit`](Self::inherit), for a proposal with addresses from a
+    /// [`History`](super::History) that outlives recoveries. `members` has only those that the
+    /// predecessor itself has stored.
     ///
-    /// A predecessor of release 5 has no intent, and counts as a successor if one of `members` is an
-    /// old address. The history must not decide that, because the history of a recovered copy can
-    /// still have addresses of the original.
+    /// A predecessor of release 5 has no intent, and counts as a successor if one of `members` is
+    /// an old address. The history must not decide that, because the history of a recovered copy
+    /// can still have addresses of the original.
     pub fn inherit_with_members(&mut self, directory: &mut dyn Directory, members: &[String]) {
         // A damaged file must not prevent a recovery.
         let Ok(Some(mut earlier)) = Self::load(directory) else {
@@ -427,8 +428,8 @@ fn parse_hex(digits: &str) -> Option<u64> {
 }
 
 /// Lets a node run again after [`Stop::Replaced`], and lets a start that was
-/// [refused](super::Objection::RefusedBefore) ask again. Returns whether either was stored. The node stops
-/// again if it reaches a member of the successor.
+/// [refused](super::Objection::RefusedBefore) ask again. Returns whether either was stored. The
+/// node stops again if it reaches a member of the successor.
 ///
 /// # Errors
 ///

@@ -2,9 +2,9 @@
 //! members and other successors.
 //!
 //! They have no members in common, so no ordinary connection may bring them together. A *probe* is
-//! a handshake that only exchanges greetings, from which the losing node learns that it has to stop.
-//! `Peers::open` starts the thread. It has its own sockets, so that every transport has the same
-//! behaviour, and it looks each name up afresh.
+//! a handshake that only exchanges greetings, from which the losing node learns that it has to
+//! stop. `Peers::open` starts the thread. It has its own sockets, so that every transport has the
+//! same behaviour, and it looks each name up afresh.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read as _, Write as _};

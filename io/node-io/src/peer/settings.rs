@@ -66,8 +66,8 @@ pub struct Settings {
     /// known to a running cluster that was not restored from this backup.
     pub backup: Option<u64>,
     /// Whether a node from [`Peers::open`](super::Peers::open) makes its
-    /// [probes](super::Connection::probe) and its [trials](super#certificate-trials) by itself, over
-    /// TCP. That is the default.
+    /// [probes](super::Connection::probe) and its [trials](super#certificate-trials) by itself,
+    /// over TCP. That is the default.
     pub probes_over_tcp: bool,
 }
 

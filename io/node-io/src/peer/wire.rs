@@ -25,9 +25,10 @@
 //! reads it. Whole frames may come between the pieces of another. A dialer's first piece is empty,
 //! and asks for receipts.
 //!
-//! The greetings of releases before 9 are still read, because they show that a cluster runs. Release
-//! 3 ends its greeting before `features`. The others end it after that byte, unless their cluster
-//! is restored, recovered or federated. Release 4 ignores all that follows, and hangs up on a probe.
+//! The greetings of releases before 9 are still read, because they show that a cluster runs.
+//! Release 3 ends its greeting before `features`. The others end it after that byte, unless their
+//! cluster is restored, recovered or federated. Release 4 ignores all that follows, and hangs up on
+//! a probe.
 //!
 //! Bit 1 of `features` says that the sender is a learner. A member of a copy leaves the remembered
 //! address empty, and sends it last, where releases up to 5 cannot take it for a reason to stop.

@@ -145,8 +145,8 @@ impl Loaded {
         })
     }
 
-    /// Whether the chain was valid when it was loaded, and has expired since. Its file may also have
-    /// an expired certificate that no peer needs, so the dates alone do not tell.
+    /// Whether the chain was valid when it was loaded, and has expired since. Its file may also
+    /// have an expired certificate that no peer needs, so the dates alone do not tell.
     pub(super) fn has_expired(&self) -> bool {
         let chain = &self.certified.cert;
         SystemTime::now() > self.chain_expiry

@@ -1,9 +1,9 @@
 //! One trial of a node's current certificates with a peer: a TLS handshake, and nothing after it.
 //!
 //! In TLS 1.3 the client's handshake is complete before the server has seen the client's
-//! certificate [RFC 8446 §2]. The server refuses it with an alert, and accepts it in silence. So the
-//! trial ends its half of the stream, and reads on: an acceptor hangs up only after it has handled
-//! the bytes before that end, and counts such a connection as lost, not as refused.
+//! certificate [RFC 8446 §2]. The server refuses it with an alert, and accepts it in silence. So
+//! the trial ends its half of the stream, and reads on: an acceptor hangs up only after it has
+//! handled the bytes before that end, and counts such a connection as lost, not as refused.
 
 use std::io::{ErrorKind, Read as _, Result};
 use std::net::{Shutdown, SocketAddr, TcpStream};

@@ -2,8 +2,8 @@
 //!
 //! The answers of a run wait for its end, so runs should be short. But each run has an *overhead*,
 //! such as the commit of a transaction, and a state with short runs spends its time on that. So a
-//! run may take a multiple of the measured overhead. The limit matters only while commands queue up,
-//! because a run never waits for more.
+//! run may take a multiple of the measured overhead. The limit matters only while commands queue
+//! up, because a run never waits for more.
 
 use std::time::Duration;
 

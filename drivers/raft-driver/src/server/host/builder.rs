@@ -378,8 +378,8 @@ impl Builder {
     }
 }
 
-/// A host is *displaced* if another cluster has claimed its id and address. After a restart it would
-/// serve a second cluster until the first one dials it again.
+/// A host is *displaced* if another cluster has claimed its id and address. After a restart it
+/// would serve a second cluster until the first one dials it again.
 fn check_displaced(data: &mut Data) -> io::Result<()> {
     if data.was_displaced()? {
         return Err(data.within(invalid_input(

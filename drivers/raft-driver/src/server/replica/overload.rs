@@ -274,8 +274,8 @@ impl Overload {
         shedding.on_dropped(now, until, dropped, waited_min);
     }
 
-    /// Does the periodic work for a mode. `waiting` is the shortest timeout of the calls that wait to
-    /// be admitted.
+    /// Does the periodic work for a mode. `waiting` is the shortest timeout of the calls that wait
+    /// to be admitted.
     pub(super) fn review_mode(&mut self, now: Instant, kind: Kind, waiting: Option<Duration>) {
         let until = self.calm_at(now, kind);
         self.flow_mut(kind).shedding.review(until, waiting);

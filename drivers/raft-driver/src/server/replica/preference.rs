@@ -1,9 +1,10 @@
-//! Moves the leadership to the voter with the highest [priority](crate::server::Settings::priority).
+//! Moves the leadership to the voter with the highest
+//! [priority](crate::server::Settings::priority).
 //!
 //! Elections ignore priorities: a survivor that waited for a preferred member would delay the
 //! failover whenever that member is down too, or has the shorter log. Instead each member puts its
-//! priority into its [summaries](super::summaries) once it is *steady*, and a leader of lower priority
-//! transfers to it. A transfer loses no command.
+//! priority into its [summaries](super::summaries) once it is *steady*, and a leader of lower
+//! priority transfers to it. A transfer loses no command.
 //!
 //! A member is steady when it has been ready for a while, the *basic time*. It withdraws its
 //! priority after an outage, and when it loses the leadership against its will. After its first

@@ -113,8 +113,8 @@ impl Env {
         (self.silence(*at) < self.summary_age_max()).then_some(summary)
     }
 
-    /// In a quiescent group: whether a summary is still current but keeps ageing, because its sender
-    /// fell silent before the quiescence. The status will change when it expires.
+    /// In a quiescent group: whether a summary is still current but keeps ageing, because its
+    /// sender fell silent before the quiescence. The status will change when it expires.
     pub(super) fn has_expiring_summary(&self) -> bool {
         self.summaries.received.values().any(|(_, at)| {
             let age = self.silence(*at);

@@ -24,7 +24,8 @@ const TLS_HELLO: &[u8] = &[0x16, 0x03];
 
 impl Connection {
     /// Accepts a dialer in the phase [`Phase::Asked`], with the program's own part of the answer.
-    /// A dialer that is [too old](Refusal::Outdated) is refused instead, which closes the connection.
+    /// A dialer that is [too old](Refusal::Outdated) is refused instead, which closes the
+    /// connection.
     pub fn accept(&mut self, now: Instant, application: &[u8]) {
         let (Phase::Asked, Some(peer)) = (self.phase, &self.peer) else {
             return;

@@ -1,7 +1,7 @@
 //! Decides whether a new cluster is a successor or a copy, and whether it may be created.
 //!
-//! A program [proposes](Lineage::propose) a lineage, and has it [decided](Lineage::decide) before it
-//! changes any data. If a separate command prepares the directory, that command stores the
+//! A program [proposes](Lineage::propose) a lineage, and has it [decided](Lineage::decide) before
+//! it changes any data. If a separate command prepares the directory, that command stores the
 //! [postponed](Lineage::postpone) proposal, because addresses may change and old members may return
 //! before the first start. Every start calls [`Lineage::review`].
 //!

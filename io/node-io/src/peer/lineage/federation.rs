@@ -61,7 +61,8 @@ impl Lineage {
 
     /// Tells the proposal of a restore that the backup is part of one of a whole
     /// [federation](crate::peer#federations). A successor then replaces all clusters of it, and is
-    /// refused while one answers. `neighbours` has the other clusters with their members' addresses.
+    /// refused while one answers. `neighbours` has the other clusters with their members'
+    /// addresses.
     pub fn restore_federation(
         &mut self,
         federation: ClusterId,

@@ -3,7 +3,8 @@
 //! A successor is refused while an old member answers. A supervisor repeats that start, and after a
 //! power cut no old member answers. The node would then serve outdated data, and stop the sound
 //! majority when that returns. So the refusal holds until the operator acts: by
-//! [`resume`](super::resume), by a start that creates no successor, or by preparing another cluster.
+//! [`resume`](super::resume), by a start that creates no successor, or by preparing another
+//! cluster.
 //!
 //! The file has the word `member` or `rival`, a blank, and the cause as text.
 

@@ -50,8 +50,8 @@ impl<P: Port> Sessions<P> {
         Some(accepted.chain(dialled).min()?.max(self.next_sweep))
     }
 
-    /// Whether a frame that has travelled apart may be delivered. `is_marked` says whether the frame
-    /// has the mark of the session with a given number.
+    /// Whether a frame that has travelled apart may be delivered. `is_marked` says whether the
+    /// frame has the mark of the session with a given number.
     pub fn accepts_apart(
         &mut self,
         now: Instant,

@@ -7,8 +7,8 @@
 //! A *place* is a position in the state's type, such as "an element of the field `jobs`". A *form*
 //! is what was written there, such as "an integer" or "a struct with these fields". A state shows
 //! only the places in which it has a value, so two shapes are compared in the places that both
-//! have. Unrelated places may get the same number. That can only make equal programs look different,
-//! and no member stops then.
+//! have. Unrelated places may get the same number. That can only make equal programs look
+//! different, and no member stops then.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -154,8 +154,8 @@ impl Core {
         self.reach.inputs = inputs;
     }
 
-    /// Returns the worst health among the replicas. A host whose directory the catalog does not list
-    /// may lack replicas, so it cannot judge their health.
+    /// Returns the worst health among the replicas. A host whose directory the catalog does not
+    /// list may lack replicas, so it cannot judge their health.
     pub(super) fn health(&self) -> Gauges {
         if self.view.is_listed(self.setup.id.value()) && self.channels.lifecycle.stop().is_none() {
             self.table.counts.health(self.table.slots.len())

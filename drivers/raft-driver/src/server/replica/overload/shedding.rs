@@ -55,8 +55,8 @@ impl Shedding {
         self.has_waited |= self.patience(now, timeout).is_some();
     }
 
-    /// Prolongs an overload in which calls that it may refuse have waited. `waiting` is the shortest
-    /// timeout of the calls that still wait.
+    /// Prolongs an overload in which calls that it may refuse have waited. `waiting` is the
+    /// shortest timeout of the calls that still wait.
     pub(super) fn review(&mut self, until: Instant, waiting: Option<Duration>) {
         if self.has_waited {
             self.until = until;

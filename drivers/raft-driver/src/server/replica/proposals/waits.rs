@@ -15,8 +15,8 @@ impl Proposals {
             .map_or(LogIndex::ZERO, |(id, _)| id.index)
     }
 
-    /// Why commands are not committed yet, if any wait. The commands that have come furthest decide,
-    /// because they hold up the others.
+    /// Why commands are not committed yet, if any wait. The commands that have come furthest
+    /// decide, because they hold up the others.
     pub(in crate::server::replica) fn obstacle(
         &self,
         env: &Env,

@@ -148,8 +148,8 @@ impl Verifier {
         total.saturating_mul(REST_PER_COST)
     }
 
-    /// Returns when and why this node is to propose a comparison, if at all. `is_asked` says whether
-    /// a call of `ok_to_stop` waits for one.
+    /// Returns when and why this node is to propose a comparison, if at all. `is_asked` says
+    /// whether a call of `ok_to_stop` waits for one.
     pub(super) fn next_comparison(
         &self,
         env: &Env,
