@@ -190,7 +190,7 @@ impl Guarded {
         }
 
         let changes_before = self.connection.total_changes();
-        let columns = Vec::from_iter(prepared.column_names().into_iter().map(String::from));
+        let columns = Vec::from_iter(prepared.column_names().map(String::from));
         let rows = prepared.query_and_then(params_from_iter(parameters), |row| {
             let values = (0..columns.len()).map(|column| row.get_ref(column));
             let values = values.collect::<Result<Vec<_>>>()?;

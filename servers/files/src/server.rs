@@ -86,7 +86,7 @@ pub(crate) struct Node {
     pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) missing_buckets: crate::s3::MissingBuckets,
     pub(crate) counters: Mutex<metrics::Counters>,
-    io: Arc<Io>,
+    pub(crate) io: Arc<Io>,
     /// The data directory, which is locked.
     folder: Folder,
     cluster: u64,

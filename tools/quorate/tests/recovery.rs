@@ -134,7 +134,7 @@ fn a_restore_and_its_dry_run_refuse_a_database_that_is_in_use() {
 
     fs::create_dir(drill).unwrap();
     succeeds(drill, "maintenance");
-    let held = builder(1, drill).listen(&address());
+    let held = builder(1, drill).listen(address());
     let start = thread::spawn(move || held.start(used).map(drop));
     wait_until(|| {
         String::from_utf8_lossy(&command(drill, "status").output().unwrap().stderr)

@@ -134,9 +134,9 @@ mod tests {
         host.waiting
             .extend((0..8).map(|slot| (Cause::Start, at(0), slot)));
         assert_eq!(turns(&mut host, at(0)), [0, 1, 2, 3]);
-        assert_eq!(turns(&mut host, at(10)), []);
+        assert!(turns(&mut host, at(10)).is_empty());
         assert_eq!(turns(&mut host, at(11)), [4]);
-        assert_eq!(turns(&mut host, at(40)), []);
+        assert!(turns(&mut host, at(40)).is_empty());
         assert_eq!(turns(&mut host, at(41)), [5]);
     }
 
