@@ -122,6 +122,8 @@ pub(super) struct Comparison<const N: usize> {
     has_news: bool,
     /// While this node is outvoted: the position of one voter of the majority.
     outvoted_by: Option<u8>,
+    /// This node has been the leader since it last looked for a successor.
+    has_yielded: bool,
 }
 
 /// The id of the member at this position, and whether it votes.
@@ -155,6 +157,7 @@ impl<const N: usize> Comparison<N> {
             is_wanted: true,
             has_news: false,
             outvoted_by: None,
+            has_yielded: false,
         }
     }
 
@@ -164,14 +167,24 @@ impl<const N: usize> Comparison<N> {
         self.outvoted_by = None;
     }
 
-    /// While this node is outvoted: the position of one voter of the majority among the members.
-    pub(super) const fn outvoted_by(&self) -> Option<u8> {
-        self.outvoted_by
+    pub(super) const fn is_outvoted(&self) -> bool {
+        self.outvoted_by.is_some()
+    }
+
+    /// Returns a voter of the majority if this node leads and is outvoted. It does so once after an
+    /// election and once after each comparison, because a leader takes no commands during a
+    /// transfer, and the transfers may fail.
+    pub(super) fn poll_successor(&mut self, raft: &impl Protocol) -> Option<NodeId> {
+        let is_leader = raft.is_leader();
+        if mem::replace(&mut self.has_yielded, is_leader) || !is_leader {
+            return None;
+        }
+        member(raft, self.outvoted_by?.into()).map(|(node, _)| node)
     }
 
     /// Whether this node is outvoted, or has seen a difference in the latest comparison.
     fn is_in_doubt(&self) -> bool {
-        self.finding > Finding::Agreement || self.outvoted_by.is_some()
+        self.finding > Finding::Agreement || self.is_outvoted()
     }
 
     /// After a clock correction, ends the pause, which may count from a wrong time.
@@ -386,6 +399,7 @@ impl<const N: usize> Comparison<N> {
             }
             if finding > self.finding {
                 (self.finding, notice) = (finding, Some(found));
+                self.has_yielded &= finding != Finding::Outvoted;
             }
         }
         // Apart from itself and the leader, a follower hears a member only in a dispute.

@@ -17,7 +17,7 @@ use super::serve::Frames;
 use super::{Forward, Loaded, Node, Out, with_driver_settings};
 use crate::admission::{Admission, Backoff, MaybeMember, newcomer};
 use crate::disk::low_half;
-use crate::protocol::{Seats, sizes};
+use crate::protocol::sizes;
 use crate::{Disk, Failure, Place, State};
 
 impl<'w, S, D, C, W, const N: usize, const F: usize> Node<S, D, C, &'w mut [u8], W, N, F>
@@ -90,16 +90,6 @@ where
     /// Whether this incarnation still requests admission, or promotion to voter.
     pub(crate) fn is_joining(&self) -> bool {
         self.admission.deadline(self.raft()).is_some()
-    }
-
-    /// If this node leads and is outvoted, transfers the leadership to a voter of the majority.
-    pub(crate) fn yield_to_majority(&mut self, now: Instant) {
-        if let Some(position) = self.comparison.outvoted_by()
-            && let Some(raft) = self.machine.raft_mut()
-            && let Some(seat) = Seats::seat(raft, position.into())
-        {
-            let _ = raft.transfer(now, seat.identity.node);
-        }
     }
 
     /// Takes the node that last requested admission from this leader, and the result.

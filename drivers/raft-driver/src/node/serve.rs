@@ -156,6 +156,13 @@ where
         {
             self.report(notice);
         }
+        // An outvoted leader would pass its state on in snapshots, and so make it the majority's.
+        if let Some(raft) = self.machine.member()
+            && let Some(successor) = self.comparison.poll_successor(raft)
+            && let Some(raft) = self.machine.raft_mut()
+        {
+            let _ = raft.transfer(time.0, successor);
+        }
     }
 
     /// Outputs the frames that are due, applies the committed commands, and answers the clients.

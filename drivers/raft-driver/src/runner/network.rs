@@ -31,7 +31,7 @@ use super::versions::Versions;
 use super::{CallError, Error, Event, Handle, Settings, StateMachine, Storage};
 use super::{comparison, keys, membership};
 use crate::node::earlier;
-use crate::{Failure, Notice, Outcome, Output, Place, Why};
+use crate::{Failure, Outcome, Output, Place, Why};
 
 /// How many election timeouts a node waits before it raises its start number, when a peer remembers
 /// a higher one from another board with its id. Meanwhile a peer can prove that this node's storage
@@ -199,14 +199,9 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             comparison::digests,
             &mut callback(handle, timer, outbox),
         )?;
-        // An outvoted node tries one transfer after its election, and one after each comparison.
-        // More would keep it from taking commands while the transfers fail.
         let notice = node.poll_notice();
         let leader = node.raft().and_then(|raft| raft.leader());
         let is_leader_new = core::mem::replace(&mut self.leader, leader) != leader;
-        if is_leader_new || matches!(notice, Some(Notice::Outvoted { .. })) {
-            node.yield_to_majority(now);
-        }
         if outbox.has_room_for_frame() {
             node.transmit_one(
                 now,

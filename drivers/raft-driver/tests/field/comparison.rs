@@ -37,6 +37,20 @@ fn board_that_reads_a_sensor_is_outvoted_as_leader_and_as_follower_and_goes_on()
 }
 
 #[test]
+fn outvoted_leader_does_not_pass_its_state_to_a_board_that_catches_up() {
+    let mut field = Field::house(1, 3);
+    let [wrong, late, other] = [0, 1, 2].map(|it| (field.leader() + it) % 3);
+    diverge(&mut field, &[(wrong, 1)]);
+    field.boards[wrong].firmware.reading = 0;
+    field.boards[late].node = None;
+    field.run(3_000);
+    field.fill_log(other);
+    field.start(late);
+    field.run(3 * PAUSE_MILLIS);
+    assert_eq!(field.outvoted(), [wrong]);
+}
+
+#[test]
 fn two_of_five_are_outvoted_even_if_they_agree_and_one_leads() {
     for second_reading in [1, 2] {
         let mut field = Field::house(1, 5);
