@@ -213,7 +213,7 @@ impl Destination for Disk<'_> {
 pub(crate) fn check_replaceable(path: &Path) -> io::Result<()> {
     if fs::symlink_metadata(path).is_ok_and(|found| !found.is_file() && !found.is_dir()) {
         return Err(io::Error::other(
-            "it exists, and is no regular file or directory; give the path that it leads to, or use \
+            "it is a link, a pipe or a device; give the path that it leads to, or use \
              `backup -` and redirect the output",
         ));
     }
