@@ -23,7 +23,6 @@ mod contract;
 mod cuts;
 mod disks;
 mod errors;
-mod field;
 mod files;
 mod forwarding;
 mod hosts;

@@ -20,7 +20,6 @@ mod admission;
 mod amnesia;
 mod cluster;
 mod common;
-mod field;
 mod forwarding;
 mod latency;
 mod linearizable;

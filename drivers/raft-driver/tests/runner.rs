@@ -3,7 +3,6 @@
 mod aging;
 mod calls;
 mod channel;
-mod comparison;
 mod devices;
 mod faults;
 mod first_state;

@@ -51,7 +51,6 @@ pub(super) const PIECES: &[Piece] = &[
         "membership-core",
         SWIM,
         &[
-            "swim::Config::new",
             "publish",
             "leave",
             "member",
