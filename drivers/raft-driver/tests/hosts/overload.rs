@@ -227,7 +227,7 @@ fn many_groups_on_one_device_are_served_at_its_capacity_and_alike() {
         }
 
         let mut clients = Vec::from_iter(names.iter().map(|_| Clients::new()));
-        let mut random = Random::new(0, Stream::Workload);
+        let mut random = Random::new(1, Stream::Workload);
         for step in 0..800 {
             if step == 500 {
                 clients.iter_mut().for_each(|it| _ = it.outcomes());
