@@ -26,8 +26,8 @@ impl Core {
                     entry.shared.post(mailbox::Mail::Shutdown);
                 }
 
-                // A replica needs up to one election timeout for its calls, one to transfer
-                // leadership, and one for a checkpoint.
+                // A replica needs up to one election timeout for its calls, and one to transfer
+                // leadership. A checkpoint gets what those leave. The third is a margin.
                 let election_min = Duration::from(self.setup.settings.election_timeout_min);
                 self.shutdown_deadline = Some(real.saturating_add(election_min.saturating_mul(3)));
                 // Tell the other hosts at once that this one is unfit to lead.
