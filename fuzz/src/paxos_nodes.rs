@@ -144,7 +144,11 @@ impl Group {
         let settings = Config::builder(SEEDS[place])
             .election_timeout(Duration::from_millis(200), Duration::from_millis(400))
             .heartbeat_interval(Duration::from_millis(40));
-        let (origin, memory) = (Origin::Seeds(&SEEDS), (vec![0; 1024], Default::default()));
+        let (name, seeds) = ("fuzz", &SEEDS);
+        let (origin, memory) = (
+            Origin::Seeds { name, seeds },
+            (vec![0; 1024], Default::default()),
+        );
         Node::start(settings, origin, disk, memory, self.starts, self.now).unwrap_or_else(|why| {
             assert!(self.has_lied, "{why}");
             self.start(place, Memory::default())

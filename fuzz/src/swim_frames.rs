@@ -37,7 +37,7 @@ struct World {
 impl World {
     fn start(now: Instant, me: usize, seed: u64) -> Member {
         let name = u8::try_from(me).expect("few members");
-        let mut member = Member::new(now, name, 0, Config::default(), seed);
+        let mut member = Member::new(now, name, 0, Config::new(0), seed);
         member.join(now, (name + 1) % 3).expect("there is room");
         member
     }

@@ -94,6 +94,7 @@ enum {
     QUORATE_ERR_STOPPED = -15,
     QUORATE_ERR_NOT_A_MEMBER = -16,
     QUORATE_ERR_NO_OTHER_VOTER = -17,
+    QUORATE_ERR_OUTVOTED = -33,
     /* The node has stopped. From then on, every function returns this error except
      * those for events, quorate_cancel, quorate_forget and quorate_deinit. */
     QUORATE_ERR_FLASH = -18,
@@ -138,7 +139,9 @@ enum {
     QUORATE_EVENT_MAJORITY_LOST = 11,    /* `is_majority_lost` has become 1. */
     QUORATE_EVENT_CANNOT_REVERT = 12,    /* The node is on trial, but had to store the new format. */
     QUORATE_EVENT_RANGE_TOO_SMALL = 13,  /* With QUORATE_ERR_RANGE: it needs `detail` bytes. */
-    QUORATE_EVENT_NOT_CURRENT = 14       /* `is_current` has become 0. It may be 1 again by now. */
+    QUORATE_EVENT_NOT_CURRENT = 14,      /* `is_current` has become 0. It may be 1 again by now. */
+    QUORATE_EVENT_DIVERGED = 15,         /* The state differs from that of `node`. Either may be wrong. */
+    QUORATE_EVENT_OUTVOTED = 16          /* See `is_outvoted`. Both repeat at each comparison. */
 };
 
 /* The memory of a node. It points into itself, so never copy, move or restore it. */
@@ -212,6 +215,11 @@ typedef struct {
     uint8_t is_old_key_retired; /* The node has an `old_key`, and refuses it also after a reset. */
     uint8_t is_removed;       /* The node stays out, and its calls wait, until quorate_forget. */
     uint8_t is_majority_lost; /* No leader for 20 election timeouts: most are off, cut off or erased. */
+    /* A majority of the voters has this QUORATE_STATE_VERSION, and agrees on another state. The node
+     * is then not current, its reads end in QUORATE_ERR_OUTVOTED, and its commands take effect but
+     * end in QUORATE_ERR_UNKNOWN. It still votes and stores. Remove the cause, and call quorate_forget.
+     * Boards compare after a start and after changes, at most once in 20 election timeouts. */
+    uint8_t is_outvoted;
 } quorate_info;
 
 typedef struct {
@@ -222,7 +230,7 @@ typedef struct {
 #define QUORATE_ASSERT_(name, condition) typedef char quorate_assert_##name[(condition) ? 1 : -1]
 QUORATE_ASSERT_(timers, sizeof(quorate_timers) == 24);
 QUORATE_ASSERT_(config, offsetof(quorate_config, seeds) == 80 + 7 * sizeof(void *));
-QUORATE_ASSERT_(info, sizeof(quorate_info) == 32);
+QUORATE_ASSERT_(info, offsetof(quorate_info, is_outvoted) == 32);
 QUORATE_ASSERT_(event, sizeof(quorate_event) == 12);
 
 /* YOU DEFINE THIS. It applies a committed command, and returns the answer for `done`.
@@ -245,7 +253,7 @@ uint8_t quorate_app_command_version(const void *command, size_t len);
  * Each board converts its own last snapshot, and applies the later commands again. One without a
  * snapshot starts from zeros, and converts nothing. So zeros must convert to zeros, old commands
  * must keep their effect, and only new commands may change a new field. Otherwise the boards'
- * states differ, and no error says so. Keep converting every earlier version. */
+ * states differ. Keep converting every earlier version. */
 int quorate_app_upgrade(void *state, uint8_t version, const void *old, size_t len);
 
 /* YOU DEFINE THIS if QUORATE_STATE_VERSION is above 0. It writes the state as the previous firmware
@@ -302,6 +310,10 @@ int quorate_next_any_event(quorate_node *node, quorate_event *event);
 /* Ends the trial. Call it once the bootloader can no longer revert this firmware. */
 int quorate_confirm_update(quorate_node *node);
 
+/* Turns the comparing of states off until quorate_deinit, and ends `is_outvoted`. Call it on all
+ * boards: while this one leads, no board compares. */
+int quorate_stop_comparing(quorate_node *node);
+
 /* A node with an `old_key` uses only that, until this is called or it hears a frame with the new
  * key. Then it refuses the old key for good, and so does each node that hears it. Call it at any
  * board once all have the new key and none can revert. It is QUORATE_ERR_ON_TRIAL if this one can.
@@ -309,8 +321,9 @@ int quorate_confirm_update(quorate_node *node);
 int quorate_retire_old_key(quorate_node *node);
 
 /* Has the next poll delete the node's log and votes, and join as a new member. It works before the
- * first poll, and once the node has stopped or `is_removed`, with no call in flight. If the range is
- * wrong or damaged, it returns that error. Do it to one board at a time, while a majority runs. */
+ * first poll, and once the node has stopped, `is_removed` or `is_outvoted`, with no call in flight.
+ * If the range is wrong or damaged, it returns that error. Do it to one board at a time, while a
+ * majority runs. */
 int quorate_forget(quorate_node *node);
 
 /* Ends the node, which is as safe as a power cut, and zeroes its memory, the keys included. */

@@ -12,6 +12,7 @@
 //! other argument points into it, and one thread at a time uses it.
 
 use core::ffi::{c_char, c_int, c_void};
+use core::mem::offset_of;
 use core::ptr::NonNull;
 
 use raft_driver::Instant;
@@ -192,11 +193,13 @@ pub(crate) unsafe extern "C" fn quorate_status(
     code(|| {
         // SAFETY: the memory is zeroed or was left by this library.
         let node = unsafe { Node::at(node, Phase::Notifying) }?.check_running()?;
-        if out_bytes != size_of::<Info>() {
+        // In the header of release 9, the struct ends before `is_outvoted`.
+        if out_bytes != size_of::<Info>() && out_bytes != offset_of!(Info, is_outvoted) {
             return Err(Error::Sizes);
         }
-        // SAFETY: `out` is checked, and so valid for its type.
-        unsafe { checked(out)?.write(Info::of(&node.handle)) };
+        let (out, info) = (checked(out)?.cast::<u8>(), Info::of(&node.handle));
+        // SAFETY: `out` is checked, and so valid for its length, which is at most that of `info`.
+        unsafe { out.copy_from_nonoverlapping(NonNull::from(&info).cast(), out_bytes) };
         Ok(())
     })
 }
@@ -225,6 +228,16 @@ pub(crate) unsafe extern "C" fn quorate_confirm_update(node: *mut Node) -> c_int
         // SAFETY: the memory is zeroed or was left by this library.
         let node = unsafe { Node::at(node, Phase::Outside) }?.check_running()?;
         node.handle.confirm_update();
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_stop_comparing(node: *mut Node) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Outside) }?.check_running()?;
+        node.handle.stop_comparing();
         Ok(())
     })
 }

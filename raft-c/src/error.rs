@@ -68,6 +68,7 @@ errors! {
     Conversion = -30, c"quorate_app_upgrade and quorate_app_downgrade must undo each other; or the state is of later firmware";
     Link = -31, c"the link is unknown, or its rate is outside the range that quorate.h gives";
     OnTrial = -32, c"a revert would not survive this; call quorate_confirm_update first";
+    Outvoted = -33, c"the state differs from that of a majority; use another board";
 }
 
 impl From<CallError> for Error {
@@ -76,6 +77,7 @@ impl From<CallError> for Error {
             CallError::TooLarge | CallError::StateTooLarge => Self::TooLarge,
             CallError::Stopped => Self::Stopped,
             CallError::OnTrial => Self::OnTrial,
+            CallError::Outvoted => Self::Outvoted,
             CallError::NotAMember => Self::NotAMember,
             CallError::NoOtherVoter => Self::NoOtherVoter,
             _ => Self::Unknown,

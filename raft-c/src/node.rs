@@ -467,7 +467,9 @@ impl Node {
     pub(crate) fn forget(&self) -> Result<(), Error> {
         use Error::{Damaged, Foreign, Pages, Range};
         match self.stage.get() {
-            Stage::Running if !self.handle.is_removed() => return Err(Error::Running),
+            Stage::Running if !self.handle.is_removed() && !self.handle.is_outvoted() => {
+                return Err(Error::Running);
+            }
             // Forgetting needs a journal that opens.
             Stage::Stopped(error @ (Damaged | Foreign | Pages | Range), _) => return Err(error),
             Stage::Unpolled | Stage::Forgetting | Stage::Running | Stage::Stopped(..) => {}

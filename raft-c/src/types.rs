@@ -8,7 +8,7 @@ use core::mem::offset_of;
 
 use raft_driver::raft_core::{self, Role};
 use raft_driver::runner::{self, Handle, Preset, Settings};
-use raft_driver::{Duration, NodeId};
+use raft_driver::{Duration, NodeId, Notice};
 
 use crate::State;
 use crate::error::Error;
@@ -48,6 +48,8 @@ constants! {
     EVENT_CANNOT_REVERT: u32 = 12;
     EVENT_RANGE_TOO_SMALL: u32 = 13;
     EVENT_NOT_CURRENT: u32 = 14;
+    EVENT_DIVERGED: u32 = 15;
+    EVENT_OUTVOTED: u32 = 16;
 }
 
 /// The text that `quorate_event_text` returns for a kind of event.
@@ -69,6 +71,10 @@ pub(crate) fn event_text(kind: u32) -> &'static CStr {
         EVENT_NOT_CURRENT => {
             c"the state may be out of date; if that lasts, check the link both ways"
         }
+        EVENT_DIVERGED => c"the state differs from another board's; check quorate_app_apply",
+        EVENT_OUTVOTED => {
+            c"a majority has another state; remove the cause, and call quorate_forget"
+        }
         _ => c"not an event of Quorate",
     }
 }
@@ -77,7 +83,7 @@ pub(crate) fn event_text(kind: u32) -> &'static CStr {
 const _: () = {
     assert!(size_of::<Timers>() == 24);
     assert!(offset_of!(Config, seeds) == 80 + 7 * size_of::<usize>());
-    assert!(size_of::<Info>() == 32);
+    assert!(offset_of!(Info, is_outvoted) == 32);
     assert!(size_of::<Event>() == 12);
 };
 
@@ -235,6 +241,7 @@ pub(crate) struct Info {
     pub(crate) is_old_key_retired: u8,
     pub(crate) is_removed: u8,
     pub(crate) is_majority_lost: u8,
+    pub(crate) is_outvoted: u8,
 }
 
 impl Info {
@@ -258,6 +265,7 @@ impl Info {
             is_old_key_retired: handle.is_old_key_retired().into(),
             is_removed: handle.is_removed().into(),
             is_majority_lost: handle.is_majority_lost().into(),
+            is_outvoted: handle.is_outvoted().into(),
         }
     }
 }
@@ -288,6 +296,8 @@ impl Event {
             Runner::WaitingForSeed { seed } => (EVENT_WAITING_FOR_SEED, Some(seed), 0),
             Runner::Unauthentic { from } => (EVENT_UNAUTHENTIC, Some(from), 0),
             Runner::AdmissionRefused { node, .. } => (EVENT_ADMISSION_REFUSED, Some(node), 0),
+            Runner::Notice(Notice::Diverged { from }) => (EVENT_DIVERGED, Some(from), 0),
+            Runner::Notice(Notice::Outvoted { .. }) => (EVENT_OUTVOTED, None, 0),
             Runner::Notice(_) => (EVENT_SNAPSHOT_REFUSED, None, 0),
             Runner::Link(_) => (EVENT_LINK_FAILED, None, 0),
             Runner::FlashFailed => (EVENT_FLASH_FAILED, None, 0),

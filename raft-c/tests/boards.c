@@ -30,7 +30,7 @@ static void reenter(uint32_t first) {
     quorate_node *node = &polled->node;
     union { uint64_t word; quorate_info info; quorate_event event; } out = {0};
     int result;
-    switch (first + draw() % (15 - first)) {
+    switch (first + draw() % (16 - first)) {
     case 0: result = quorate_peek(node, &out, 1); break;
     case 1: result = quorate_status(node, &out.info, sizeof(quorate_info)); break;
     case 2: result = quorate_init(node, sizeof *node, &polled->config, sizeof(quorate_config)); break;
@@ -45,6 +45,7 @@ static void reenter(uint32_t first) {
     case 11: result = quorate_forget(node); break;
     case 12: result = quorate_confirm_update(node); break;
     case 13: result = quorate_retire_old_key(node); break;
+    case 14: result = quorate_stop_comparing(node); break;
     default: result = quorate_deinit(node); break;
     }
     CHECK(result == QUORATE_ERR_IN_CALLBACK);
@@ -69,6 +70,7 @@ uint32_t quorate_app_apply(void *bytes, const void *command, size_t len) {
     CHECK(positions[id] == 0 || positions[id] == position);
     log_[position] = id, positions[id] = position;
     for (size_t at = 0; at < len; at++) it->hash = it->hash * 31 + ((const uint8_t *)command)[at];
+    it->hash += polled->reads_sensor;
     if (is_new(command, len)) ((next_state *)bytes)->new_commands++;
     return it->count;
 }
@@ -209,6 +211,10 @@ void poll_board(board *it) {
     CHECK(it->wake_us >= now_us);
     while (!it->ignores_events && quorate_next_any_event(&it->node, &event) == 1)
         it->events |= 1u << event.kind, it->detail = event.detail;
+    /* Only a planted mistake, or a planted fault of a conversion, gives a difference. */
+    bool is_planted = conversion_bug != NO_BUG;
+    EACH(other) is_planted |= other->reads_sensor;
+    CHECK(is_planted || !(has_event(it, QUORATE_EVENT_DIVERGED) || has_event(it, QUORATE_EVENT_OUTVOTED)));
     if (it->has_lost_power) {
         __builtin_memset(&it->node, 0, sizeof it->node);
         reached.cuts++;

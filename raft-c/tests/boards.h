@@ -30,6 +30,7 @@ typedef struct {
     quorate_config config;
     uint8_t flash[FLASH_BYTES];
     bool is_on, is_flash_broken, has_lost_power, ignores_events, is_mute, has_large_sectors;
+    bool reads_sensor;  /* A mistake: its quorate_app_apply gives another state. */
     uint32_t cut_after; /* This many more writes and erases begin, and the last is torn. */
     uint64_t wake_us;
     call calls[2];

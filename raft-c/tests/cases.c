@@ -229,13 +229,58 @@ static void changed_id_was_blamed_on_the_firmware(void) {
     first->config.id = 1, restart(first), check_convergence();
 }
 
+static board *outvote_the_leader(void) {
+    check_convergence();
+    board *wrong = &boards[status(first).leader - 1];
+    wrong->reads_sensor = true;
+    CHECK(outcome(wrong, execute(wrong, 4)) == QUORATE_OK);
+    run(12000);
+    EACH(it) CHECK(status(it).is_outvoted == (it == wrong) && status(it).is_current == (it != wrong));
+    EACH(it) CHECK(has_event(it, QUORATE_EVENT_OUTVOTED) == (it == wrong) && has_event(it, QUORATE_EVENT_DIVERGED));
+    return wrong;
+}
+
+static void outvoted_board_serves_nothing_until_it_forgets(void) {
+    board *wrong = outvote_the_leader();
+    CHECK(status(wrong).role == QUORATE_FOLLOWER && status(wrong).is_voter);
+    CHECK(outcome(wrong, read_state(wrong)) == QUORATE_ERR_OUTVOTED);
+    CHECK(outcome(wrong, execute(wrong, 4)) == QUORATE_ERR_UNKNOWN);
+    CHECK(quorate_forget(&wrong->node) == QUORATE_OK);
+    poll_board(wrong);
+    wrong->reads_sensor = false;
+    EACH(it) it->events = 0;
+    check_convergence(), run(25000);
+}
+
+static void board_that_stops_comparing_is_current_again(void) {
+    board *wrong = outvote_the_leader();
+    CHECK(quorate_stop_comparing(&wrong->node) == QUORATE_OK);
+    poll_board(wrong), run(25000);
+    CHECK(status(wrong).is_current && !status(wrong).is_outvoted);
+}
+
+static void status_fills_the_shorter_struct_of_release_9(void) {
+    quorate_info info = {.is_outvoted = 7};
+    check_convergence();
+    CHECK(quorate_status(node, &info, offsetof(quorate_info, is_outvoted)) == QUORATE_OK);
+    CHECK(info.is_voter && info.is_outvoted == 7);
+}
+
+static void erased_sole_seed_rejoins_the_group_that_it_hears(void) {
+    check_convergence();
+    first->config.seed_count = 1;
+    erase(first), check_convergence();
+}
+
 static void erased_sole_seed_ran_a_second_group(void) {
     quorate_config config = boards[1].config;
     config.seed_count = 1;
     CHECK(quorate_init(spare, sizeof *spare, &config, sizeof config) == QUORATE_ERR_IDS);
     check_convergence();
     first->config.seed_count = 1;
-    erase(first), run(10000);
+    switch_off(&boards[1]), switch_off(&boards[2]);
+    erase(first), run(5000);
+    switch_on(&boards[1]), switch_on(&boards[2]), run(10000);
     CHECK(first->error == QUORATE_ERR_ROLLED_BACK);
     first->config.seed_count = BOARDS;
     restart(first), run(1);
@@ -351,6 +396,10 @@ void cases(void) {
     CASE(key_from_an_erased_page_was_accepted);
     CASE(small_range_did_not_name_the_size_that_it_needs);
     CASE(changed_id_was_blamed_on_the_firmware);
+    CASE(outvoted_board_serves_nothing_until_it_forgets);
+    CASE(board_that_stops_comparing_is_current_again);
+    CASE(status_fills_the_shorter_struct_of_release_9);
+    CASE(erased_sole_seed_rejoins_the_group_that_it_hears);
     CASE(erased_sole_seed_ran_a_second_group);
     CASE(erased_board_asked_only_seeds_that_were_gone);
     CASE(board_that_was_cut_off_stayed_current);

@@ -30,7 +30,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let seed = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)?
         .as_micros() as u64;
-    let mut swim = Swim::<SocketAddrV4, 100>::new(now(), *me, [], Config::default(), seed);
+    let mut swim = Swim::<SocketAddrV4, 100>::new(now(), *me, [], Config::new(7), seed);
     for contact in contacts {
         swim.join(now(), *contact)?;
     }

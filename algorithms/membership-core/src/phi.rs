@@ -27,8 +27,9 @@
 //! # Bounds
 //!
 //! Calls take constant time; the only loop searches a table of 61 values. The estimates are
-//! accurate to 32 microseconds. After 71 minutes of silence Φ is at its maximum, however rare
-//! heartbeats are.
+//! accurate to 32 microseconds, or to a millionth of the configured interval plus the pause if that
+//! is more. Φ is at its maximum after a silence of 2^32 microseconds, which is 71 minutes. For
+//! slow senders that limit grows, to at least 16 times the interval plus the pause.
 
 use clocks::{Latest, Reading};
 
@@ -47,6 +48,9 @@ const CURVE: [u16; 61] = [
     28936, 30181, 31452, 32750, 34076, 35428, 36807, 38213, 39647, 41107, 42594, 44108, 45649,
     47218, 48813, 50435,
 ];
+/// The most bits of the configured interval plus the pause, in a monitor's units. The other four
+/// bits leave room for the silence that the whole curve takes.
+const EXPECTED_BITS: u32 = 28;
 /// Log2 of the number of interpolation steps between two entries of `CURVE`.
 const ENTRY_STEP_BITS: u32 = 8;
 /// Log2 of the number of steps per standard deviation, which spans four entries of `CURVE`.
@@ -144,13 +148,14 @@ pub struct Config {
 }
 
 impl Config {
-    /// Defaults for this interval: a minimum deviation of 1/16 of it, and no extra pause.
+    /// Defaults for this interval: a minimum deviation of 1/16 of it, and a pause that tolerates
+    /// two lost heartbeats in a row. Allow more on a link that loses more than about 1 %.
     #[must_use]
     pub const fn new(interval: Duration) -> Self {
         Self {
             interval,
             deviation_min: Duration::from_micros(interval.as_micros() / 16),
-            pause: Duration::ZERO,
+            pause: interval.saturating_mul(2),
         }
     }
 }
@@ -183,7 +188,7 @@ impl Config {
 pub struct Monitor {
     /// The time of the latest heartbeat, or of the monitor's creation.
     last_heard: Latest,
-    /// The mean interval. This and the following durations are in microseconds.
+    /// The mean interval. This and the following durations are in units of `2^scale` microseconds.
     mean: u32,
     /// The mean absolute deviation of the intervals.
     mean_deviation: u32,
@@ -193,26 +198,33 @@ pub struct Monitor {
     pause: u32,
     /// Whether `last_heard` is the time of a heartbeat, from which an interval can be measured.
     has_heard: bool,
+    /// Log2 of the microseconds in a unit. It is zero unless heartbeats are minutes apart.
+    scale: u8,
 }
 
 impl Monitor {
     /// Starts monitoring at `now`.
     #[must_use]
     pub const fn new(now: Instant, config: Config) -> Self {
+        let expected = config.interval.saturating_add(config.pause).as_micros();
+        let bits = (u64::BITS - EXPECTED_BITS).saturating_sub(expected.leading_zeros());
+        let [scale, ..] = bits.to_le_bytes();
+        let mean = units(config.interval, scale);
         Self {
             last_heard: Latest::new(now),
-            mean: micros(config.interval),
-            mean_deviation: micros(config.interval) / 4,
-            deviation_min: micros(config.deviation_min),
-            pause: micros(config.pause),
+            mean,
+            mean_deviation: mean / 4,
+            deviation_min: units(config.deviation_min, scale),
+            pause: units(config.pause, scale),
             has_heard: false,
+            scale,
         }
     }
 
     /// Records a heartbeat. After a reading far in the future, the second heartbeat corrects the
     /// time.
     pub fn handle_heartbeat(&mut self, now: Instant) {
-        let interval = micros(now.saturating_since(self.last_heard.now()));
+        let interval = units(now.saturating_since(self.last_heard.now()), self.scale);
         let is_current = self.last_heard.observe(now) == Reading::Current;
         // The first heartbeat ends no interval, and a reading that went back measures none.
         if !(core::mem::replace(&mut self.has_heard, true) && is_current) {
@@ -240,8 +252,8 @@ impl Monitor {
     /// The current suspicion level. It does not decrease until the next heartbeat.
     #[must_use]
     pub fn phi(&self, now: Instant) -> Phi {
-        let Ok(silence) = u32::try_from(now.saturating_since(self.last_heard.now()).as_micros())
-        else {
+        let silence = now.saturating_since(self.last_heard.now()).as_micros();
+        let Ok(silence) = u32::try_from(silence >> self.scale) else {
             return Phi::MAX;
         };
         let Some(late) = silence.checked_sub(self.expected()) else {
@@ -271,7 +283,8 @@ impl Monitor {
         let late = (steps + ((1 << DEVIATION_STEP_BITS) - 1)) >> DEVIATION_STEP_BITS << shift;
         let silence = late + u64::from(self.expected());
         // Φ is at its maximum once the silence no longer fits in 32 bits.
-        let silence = Duration::from_micros(silence.min(1 << u32::BITS));
+        let unit = Duration::from_micros(1 << self.scale);
+        let silence = unit.saturating_mul(silence.min(1 << u32::BITS));
         self.last_heard.now().saturating_add(silence)
     }
 
@@ -292,13 +305,13 @@ impl Monitor {
     }
 }
 
-/// Converts to microseconds, saturating at 32 bits.
-const fn micros(time: Duration) -> u32 {
-    let micros = time.as_micros();
-    if micros > u32::MAX as u64 {
+/// Converts to units of `2^scale` microseconds, saturating at 32 bits.
+const fn units(time: Duration, scale: u8) -> u32 {
+    let units = time.as_micros() >> scale;
+    if units > u32::MAX as u64 {
         return u32::MAX;
     }
     // This truncates without a cast, which the crate's lints deny.
-    let [.., a, b, c, d] = micros.to_be_bytes();
+    let [.., a, b, c, d] = units.to_be_bytes();
     u32::from_be_bytes([a, b, c, d])
 }

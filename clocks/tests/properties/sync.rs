@@ -17,3 +17,12 @@ fn path_in_micros(delay_min: u64, asymmetry_max: u64) -> Path {
         asymmetry_max: Duration::from_micros(asymmetry_max),
     }
 }
+
+/// A corrected clock with microsecond ticks, whose error bounds are tight enough to check exactly.
+fn fine_clock() -> clocks::sync::ntp::Assumptions {
+    clocks::sync::ntp::Assumptions {
+        drift: clocks::bounded::Drift::from_ppb(15_000),
+        precision: clocks::Duration::from_micros(1),
+        ..Default::default()
+    }
+}

@@ -14,7 +14,7 @@
 //!
 //! - *Only one group*: the seed with the lowest id bootstraps it, once all other seeds have
 //!   recently answered that they are blank (have empty storage). So a seed that lost its disk waits
-//!   instead of creating a second group.
+//!   instead of creating a second group. [`installation`] has the further rules of a `Node`.
 //! - *No early data loss*: the bootstrap node accepts no command while it is the only voter. The
 //!   group grows from one voter to all seeds in one step, because with two voters the failure of
 //!   either would stop it. Until then the bootstrap node stores the initial members, which override
@@ -29,6 +29,7 @@
 
 mod exchange;
 mod founders;
+mod installation;
 mod leader;
 mod maybe_member;
 mod origin;
@@ -46,8 +47,10 @@ use crate::message::DriverMessage;
 use crate::protocol::Protocol;
 use crate::state::fnv1a;
 pub(crate) use founders::Founders;
+use installation::Listening;
 pub(crate) use leader::admit;
 pub(crate) use maybe_member::{Holder, MaybeMember};
+pub(crate) use origin::Name;
 pub use origin::Origin;
 #[cfg(feature = "runner")]
 pub(crate) use retry::Backoff;
@@ -61,6 +64,8 @@ pub(crate) struct Admission<const N: usize> {
     entropy: u64,
     /// The seed nodes, which this node asks for its group.
     seeds: Vec<NodeId, N>,
+    /// The name of the installation, if the admission messages carry one.
+    name: Option<Name>,
     /// The leader as reported by other nodes, which need not be a seed. Initially this node.
     leader: NodeId,
     /// When to send the next request.
@@ -91,14 +96,21 @@ enum Stage {
     Formed,
 }
 
-/// For each seed, in the order of `Admission::seeds`: the time until which its report of empty
-/// storage is trusted. Only a blank node tracks this.
+/// What only a blank node tracks.
 #[derive(Clone, Debug)]
-pub(crate) struct Blanks<const N: usize>([Instant; N]);
+pub(crate) struct Blanks<const N: usize> {
+    /// For each seed, in the order of `Admission::seeds`: the time until which its report of empty
+    /// storage is trusted.
+    trusted_until: [Instant; N],
+    listening: Listening,
+}
 
 impl<const N: usize> Blanks<N> {
     pub(crate) const fn new() -> Self {
-        Blanks([Instant::ZERO; N])
+        Blanks {
+            trusted_until: [Instant::ZERO; N],
+            listening: Listening::NOT_BEGUN,
+        }
     }
 }
 
@@ -128,6 +140,7 @@ impl<const N: usize> Admission<N> {
             id,
             entropy,
             seeds: Vec::new(),
+            name: None,
             leader: id,
             next_request_at: Instant::ZERO,
             retry: Retry::DEFAULT,
@@ -144,13 +157,9 @@ impl<const N: usize> Admission<N> {
     pub(crate) fn new<B, P: Holder<B>>(
         id: NodeId,
         entropy: u64,
-        origin: Origin<'_>,
+        seeds: &[NodeId],
         machine: &MaybeMember<B, P, N>,
     ) -> Self {
-        let seeds = match origin {
-            Origin::Seeds(seeds) => seeds,
-            Origin::Found | Origin::Join(_) | Origin::Before => &[],
-        };
         let mut admission = Admission {
             seeds: seeds.iter().copied().take(N).collect(),
             ..Admission::without_seeds(id, entropy)
@@ -182,19 +191,16 @@ impl<const N: usize> Admission<N> {
         self
     }
 
+    /// Sends this name with each admission message, and joins only a group that sends it too.
+    pub(crate) const fn set_name(&mut self, name: Option<Name>) {
+        self.name = name;
+    }
+
     /// Enables backoff between requests. With `None`, the election timeout decides the longest
     /// pause.
     #[cfg(feature = "runner")]
     pub(crate) fn back_off(&mut self, backoff: Option<Backoff>) {
         self.retry.back_off(backoff);
-    }
-
-    /// Also sends the requests to this leader, in case no seed is left in its group.
-    #[cfg(feature = "runner")]
-    pub(crate) fn note_leader(&mut self, leader: NodeId) {
-        if !self.seeds.contains(&leader) {
-            self.leader = leader;
-        }
     }
 
     /// Replaces the seeds with the initial members that this node stored at bootstrap, if any.

@@ -201,6 +201,12 @@ pub trait Disk<S> {
 
 /// Serializes a snapshot of the state to `out`, and returns its descriptor.
 pub fn save<S: State>(state: &S, last: EntryId, mut out: impl FnMut(&[u8])) -> Snapshot {
+    save_to(state, last, &mut out)
+}
+
+/// The body of [`save`], which a disk and the comparison of states share to save code.
+#[inline(never)]
+fn save_to<S: State>(state: &S, last: EntryId, out: &mut dyn FnMut(&[u8])) -> Snapshot {
     let mut size = 0;
     let mut checksum = S::checksum(None, &[]);
     let mut put = |bytes: &[u8]| {
@@ -219,8 +225,8 @@ pub fn save<S: State>(state: &S, last: EntryId, mut out: impl FnMut(&[u8])) -> S
     }
 }
 
-/// Deserializes a snapshot, or returns `None` if the bytes are not one. It is for tests and tools:
-/// a node loads its snapshots itself.
+/// Deserializes a snapshot, or returns `None` if the bytes are not one, or some stay unread. It is
+/// for tests and tools: a node loads its snapshots itself.
 pub fn load<S: State>(bytes: &[u8]) -> Option<S> {
     let mut rest = bytes;
     // Fills `into` with the next bytes, and returns whether there were enough.
@@ -232,7 +238,8 @@ pub fn load<S: State>(bytes: &[u8]) -> Option<S> {
         }
         None => false,
     };
-    S::load(&mut Source::new(bytes.len() as u64, &mut read))
+    let mut source = Source::new(bytes.len() as u64, &mut read);
+    S::load(&mut source).filter(|_| source.left() == 0)
 }
 
 /// The low 32 bits of a value.

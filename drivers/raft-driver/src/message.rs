@@ -8,7 +8,7 @@
 //! 0  stamp 4                          Probe: the sender has empty storage and no group.
 //! 1  group 8  stamp 4  leader 8       The sender's group, and its leader as far as known.
 //! 2  group 8  incarnation 4  stamp 4  Requests admission or promotion of a durable incarnation.
-//! 3                                   Reserved. A node drops it.
+//! 3                                   See `node/comparison.rs`.
 //! 4  start 4  count 4  index 8  term 4
 //!                                     Answers 7 with the command's entry. Index 0: refused.
 //!                                     Index 2^64-1: proposed, but the index is forgotten.
@@ -27,7 +27,8 @@
 //! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
 //! that made it: see `admission.rs`. *Start* and *count* form the sequence number of a forwarded
 //! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added. Further
-//! bytes are ignored, and servers add some to 2 and 5: see `replica/start/first_state.rs`.
+//! bytes are ignored, and servers add some to 2 and 5: see `replica/start/first_state.rs`. A
+//! `Node` adds the name of its installation to 0, 1, 2 and 5: see `admission/installation.rs`.
 
 use heapless::VecView;
 use quorum::NodeId;
@@ -197,6 +198,17 @@ impl<'a> DriverMessage<'a> {
             16.. => DriverMessage::Frame(bytes),
             _ => return None,
         })
+    }
+
+    /// For a message that can lead a blank node to a group: what follows its fields in `bytes`,
+    /// from which it was read.
+    #[cfg(feature = "admission")]
+    pub(crate) fn further_bytes<'b>(&self, bytes: &'b [u8]) -> Option<&'b [u8]> {
+        match self {
+            DriverMessage::Blank { .. } | DriverMessage::BlankToo { .. } => bytes.get(5..),
+            DriverMessage::Member { .. } => bytes.get(21..),
+            _ => None,
+        }
     }
 
     /// Appends the encoded message to `out`. Returns `None` if it does not fit.

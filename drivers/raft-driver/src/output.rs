@@ -64,7 +64,8 @@ pub enum Output<'a, S: State, C> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Notice {
-    /// [`State::load`] has refused the leader's snapshot. Update this node's program.
+    /// [`State::load`] has refused the leader's snapshot, or has left bytes of it unread. Update
+    /// this node's program.
     SnapshotUnreadable,
     /// The leader's snapshot has arrived with a wrong checksum. If that repeats, the leader's copy
     /// is damaged: transfer leadership.
@@ -74,13 +75,39 @@ pub enum Notice {
         /// The size of the snapshot.
         bytes: u64,
     },
+    /// The node has started from a stored snapshot of which [`State::load`] leaves bytes unread. If
+    /// later firmware wrote them, the next snapshot drops them. If `save` still writes them, the
+    /// node stops at its next snapshot: read them, or call [`skip_rest`](crate::Source::skip_rest).
+    SnapshotPartlyRead {
+        /// The number of unread bytes.
+        bytes: u64,
+    },
+    /// This node's state differs from a member's, after the same commands. Either may be wrong. It
+    /// is repeated at each comparison.
+    Diverged {
+        /// That member.
+        from: NodeId,
+    },
+    /// A majority of the voters agrees on another state, so this node [is
+    /// outvoted](crate::Node::is_outvoted). It is repeated at each comparison.
+    Outvoted {
+        /// One voter of that majority.
+        by: NodeId,
+    },
+    /// This node has empty storage and still no group. It ignores a node that sends another
+    /// [name](crate::Origin::Seeds), or none, as release 9 does. It is reported once in a start.
+    OtherInstallation {
+        /// That node.
+        node: NodeId,
+    },
 }
 
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Notice::SnapshotUnreadable => f.write_str(
-                "`State::load` refuses the leader's snapshot; update this node's program",
+                "`State::load` refuses the leader's snapshot, or leaves bytes unread; update this \
+                 node's program",
             ),
             Notice::SnapshotDamaged => f.write_str(
                 "the leader's snapshot has a wrong checksum; if that repeats, transfer leadership",
@@ -91,6 +118,25 @@ impl fmt::Display for Notice {
                     "the disk has no room for the leader's snapshot of {bytes} bytes"
                 )
             }
+            Notice::SnapshotPartlyRead { bytes } => write!(
+                f,
+                "`State::load` leaves {bytes} bytes of the stored snapshot unread; read them, or \
+                 call `skip_rest`"
+            ),
+            Notice::Diverged { from } => write!(
+                f,
+                "the state differs from that of node {}; check `apply` and `VERSION`",
+                from.value()
+            ),
+            Notice::Outvoted { .. } => f.write_str(
+                "the state differs from that of a majority; remove the cause, and erase this node",
+            ),
+            Notice::OtherInstallation { node } => write!(
+                f,
+                "node {} has another name or none; if it belongs here, check the names, or update \
+                 it from release 9",
+                node.value()
+            ),
         }
     }
 }
@@ -175,7 +221,8 @@ pub enum Failure<E> {
     /// The stored data is inconsistent, or does not match these settings.
     Restore(RestoreError),
     /// The stored snapshot is missing or damaged, or [`State::load`] refuses it. If it was
-    /// just saved, the log is still there: correct `save` or `load`, and start again.
+    /// just saved, `load` may also have left bytes unread. The log is then still there: correct
+    /// `save` or `load`, and start again.
     Snapshot,
     /// The protocol's own state machine, such as the Raft node, has stopped.
     Machine(HandleError),
@@ -183,6 +230,8 @@ pub enum Failure<E> {
     /// is an older copy, or its last record was damaged. It must not vote again. Erase its storage
     /// before the next start, and let it join as a new incarnation.
     Amnesia,
+    /// The name in [`Origin::Seeds`](crate::Origin::Seeds) is empty.
+    EmptyName,
 }
 
 impl<E: fmt::Debug> fmt::Display for Failure<E> {
@@ -204,6 +253,7 @@ impl<E: fmt::Debug> fmt::Display for Failure<E> {
             Failure::Amnesia => f.write_str(
                 "this node has lost acknowledged entries; erase its storage, and let it join again",
             ),
+            Failure::EmptyName => f.write_str("the name is empty; give each installation its own"),
         }
     }
 }

@@ -42,6 +42,7 @@
 //! The README has a whole program, and the repository's `docs/hardware.md` is the manual.
 
 mod calls;
+mod comparison;
 #[cfg(feature = "std")]
 mod directory;
 mod error;
@@ -128,8 +129,9 @@ impl<'a> Settings<'a> {
     ///
     /// `seeds` are the initial members, the same on all nodes, as in
     /// [`Origin::Seeds`](crate::Origin::Seeds). A node that is not among them joins their group.
-    /// List all initial boards: a sole seed with erased storage starts a second group. Once the
-    /// group exists, an update may replace the seeds with its current members.
+    /// List all initial boards: a sole seed with erased storage starts a second group if the first
+    /// is asleep or off. Once the group exists, an update may replace the seeds with its current
+    /// members.
     ///
     /// `key` is random, secret, and used only by this group. `entropy` is new at each call, from
     /// the chip's random number generator: after the flash was erased or restored, it is what keeps

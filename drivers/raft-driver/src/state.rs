@@ -11,20 +11,29 @@ use raft_core::{Entry, EntryId};
 /// state and the same answers.
 ///
 /// So it must not depend on the clock, on randomness or on the iteration order of a `HashMap`.
-/// The log builds on `Default` until it has a snapshot, so an update must not change that state.
-/// `simulator::contract::examine_state` is a conformance test for implementations.
+/// `simulator::contract::examine_state` is a conformance test for implementations, and running
+/// members [compare their states](crate::Node::is_outvoted).
+///
+/// A group stores the default state with which it has begun. So a new `Default` changes only groups
+/// that are created later.
 #[doc(alias("StateMachine", "FSM"))]
 pub trait State: Default {
     /// The result of a command, which its client receives.
     type Answer;
+    /// The format that [`save`](State::save) writes. Raise it when an update changes those bytes,
+    /// because only members with the same version compare their states. It is not stored.
+    const VERSION: u8 = 0;
 
     /// Applies a committed command.
     fn apply(&mut self, command: &Entry<'_>) -> Self::Answer;
 
-    /// Writes all of the state.
+    /// Writes all of the state. Equal states must give equal bytes.
     fn save(&self, out: &mut Sink<'_>);
 
     /// Reads what [`save`](State::save) wrote. Returns `None` if the bytes are not a valid state.
+    ///
+    /// It must read every byte, or [skip the rest](Source::skip_rest). The node refuses a new or
+    /// received snapshot with unread bytes, because a field would be lost.
     fn load(from: &mut Source<'_>) -> Option<Self>;
 
     /// The running checksum of a snapshot, which all members must compute in the same way.
@@ -76,7 +85,8 @@ impl<'a> Sink<'a> {
         }
     }
 
-    /// The last log entry that the snapshot covers.
+    /// The last log entry that the snapshot covers. If the state is saved only to be compared, the
+    /// term is zero.
     #[must_use]
     pub const fn last(&self) -> EntryId {
         self.last
@@ -183,8 +193,8 @@ impl<'a> Source<'a> {
         Some(())
     }
 
-    /// Reads and discards the rest of the snapshot.
-    pub(crate) fn skip_rest(&mut self) {
+    /// Discards the rest of the snapshot, for a state that ignores those bytes on purpose.
+    pub fn skip_rest(&mut self) {
         while self.fill_from(0).is_some() {}
     }
 

@@ -90,8 +90,7 @@ fn assert_waits_for_the_others(mut world: World) {
 #[test]
 fn founder_still_waits_for_the_others_after_a_compaction() {
     let mut world = half_founded();
-    world.with(0, |node, _, _| assert!(node.checkpoint().unwrap()));
-    world.run(100);
+    assert!(world.node(0).raft().unwrap().base().index.value() > 0);
     world.start(0);
     assert_waits_for_the_others(world);
 }

@@ -23,6 +23,7 @@ mod contract;
 mod cuts;
 mod disks;
 mod errors;
+mod field;
 mod files;
 mod forwarding;
 mod hosts;

@@ -9,10 +9,10 @@ use raft_driver::protocol::Protocol as _;
 use raft_driver::{Duration, Failure, Files, Node, NodeId, Origin, Output};
 
 use crate::cluster::{Cluster, start};
-use crate::world::{NetworkFaults, World};
+use crate::world::{NetworkFaults, World, seeded};
 
 const ACKNOWLEDGED: u8 = by_protocol!(6, 0xf1);
-const SEEDS: Origin<'_> = Origin::Seeds(&[NodeId::new(1), NodeId::new(2), NodeId::new(3)]);
+const SEEDS: Origin<'_> = seeded(&[NodeId::new(1), NodeId::new(2), NodeId::new(3)]);
 
 /// Runs the nodes until the last one fails, and returns its output of the last turn.
 fn run_until_amnesia(cluster: &mut Cluster<Files<SimulatedDirectory>>) -> usize {

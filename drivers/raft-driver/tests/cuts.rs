@@ -5,11 +5,11 @@ use node_io::journal::{Batch, Options};
 use node_io::testing::SimulatedDirectory;
 use raft_core::{RECORD_HEADER_BYTES_MAX, Raft, Record};
 use raft_driver::files::Directory as _;
-use raft_driver::{Config, Disk, Files, Instant, NodeId, Origin, Snapshot, Stored};
+use raft_driver::{Config, Disk, Files, Instant, NodeId, Snapshot, Stored};
 
 use crate::cluster::Cluster;
 use crate::files::records;
-use crate::world::List;
+use crate::world::{List, seeded};
 
 /// The records of a group of one that has committed the numbers 1 to 7. A cut follows each of 2, 4
 /// and 6, and holds the next number.
@@ -86,7 +86,7 @@ impl Written {
     }
 
     fn assert_a_node_has_everything(&self) {
-        let origin = Origin::Seeds(&[const { NodeId::new(1) }]);
+        let origin = seeded(&[const { NodeId::new(1) }]);
         Cluster::start(&[1], origin, |_| self.disk()).settle(7);
     }
 }

@@ -9,13 +9,13 @@ use std::path::PathBuf;
 
 use raft_driver::legacy::read_cluster;
 use raft_driver::server::{Builder, Context, InMemory};
-use raft_driver::{Change, Files, LogIndex, NodeId, Origin};
+use raft_driver::{Change, Files, LogIndex, NodeId};
 use tempfile::{TempDir, tempdir};
 
 use crate::cluster::{Cluster, start};
 use crate::common::{addresses, assert_says};
 use crate::stored::{LOGGED, fixtures};
-use crate::world::{List, REFUSES_SNAPSHOTS};
+use crate::world::{List, REFUSES_SNAPSHOTS, seeded};
 
 /// A folder with the directories of nodes, which are named by their ids.
 struct Root(TempDir);
@@ -35,7 +35,7 @@ impl Root {
         let root = Root(tempdir().unwrap());
         let ids = Vec::from_iter(1..=voters);
         let seeds = Vec::from_iter(ids.iter().copied().map(NodeId::new));
-        let mut cluster = Cluster::start(&ids, Origin::Seeds(&seeds), |id| root.files(id));
+        let mut cluster = Cluster::start(&ids, seeded(&seeds), |id| root.files(id));
         cluster.settle(0);
         cluster.execute(1..=3);
         assert_eq!(cluster.leader(), Some(0));
@@ -176,7 +176,7 @@ fn the_majority_is_that_of_the_best_log_and_not_of_an_older_configuration() {
     cluster.nodes.pop();
     for id in [4, 5] {
         let seeds = [NodeId::new(1)];
-        let node = start(id, Origin::Seeds(&seeds), root.files(id), cluster.now);
+        let node = start(id, seeded(&seeds), root.files(id), cluster.now);
         cluster.nodes.push((NodeId::new(id), node));
         cluster.run_until(|it| {
             let raft = it.nodes.last().unwrap().1.raft();
@@ -209,7 +209,7 @@ fn the_directory_of_an_earlier_incarnation_does_not_count() {
     cluster.nodes.pop();
     // Node 3 begins again in the empty directory 13.
     let seeds = [1, 2, 3].map(NodeId::new);
-    let node = start(3, Origin::Seeds(&seeds), root.files(13), cluster.now);
+    let node = start(3, seeded(&seeds), root.files(13), cluster.now);
     cluster.nodes.push((seeds[2], node));
     cluster.settle(3);
     cluster.nodes.remove(1);

@@ -20,6 +20,7 @@ mod admission;
 mod amnesia;
 mod cluster;
 mod common;
+mod field;
 mod forwarding;
 mod latency;
 mod linearizable;

@@ -47,6 +47,7 @@ impl<const LOADED_MAX: u8, const PADDING: usize> State for Count<LOADED_MAX, PAD
             .unwrap()
             .push((LOADED_MAX, thread::current().id()));
         let [count] = from.array()?;
+        from.skip_rest();
         (count <= LOADED_MAX).then_some(Count(count))
     }
 }
@@ -151,6 +152,7 @@ impl<S: State> Disk<S> for Memory {
 #[test]
 fn snapshot_is_read_in_large_blocks() {
     let mut node = start::<Count<8, { 2 << 20 }>, _>(Memory::default());
+    node.disk().reads = 0;
     count_and_compact(&mut node).unwrap();
     assert_eq!(node.disk().reads, 3);
 }
@@ -158,6 +160,7 @@ fn snapshot_is_read_in_large_blocks() {
 #[test]
 fn large_snapshot_is_read_back_first_and_when_it_has_doubled() {
     let mut node = start::<Count<9, { 1 << 20 }>, _>(Memory::default());
-    let counts = [(); 3].map(|()| count_and_compact(&mut node).map(|()| loads(9).len()));
+    let before = loads(9).len();
+    let counts = [(); 3].map(|()| count_and_compact(&mut node).map(|()| loads(9).len() - before));
     assert_eq!(counts, [Ok(1), Ok(1), Ok(2)]);
 }

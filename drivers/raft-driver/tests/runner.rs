@@ -3,6 +3,7 @@
 mod aging;
 mod calls;
 mod channel;
+mod comparison;
 mod devices;
 mod faults;
 mod first_state;

@@ -6,7 +6,7 @@ use raft_driver::protocol::Protocol as _;
 use raft_driver::{Config, Duration, Failure, Flash, Instant, Node, NodeId, Origin, Output, Place};
 use raft_driver::{Disk, Part, Snapshot, Stored};
 
-use crate::world::{List, Medium, name};
+use crate::world::{List, Medium, name, seeded};
 
 type Board<const F: usize> =
     Node<List, Flash<Medium, Vec<u8>, 64>, [u8; 4], Vec<u8>, [Place<[u8; 4]>; 8], 5, F>;
@@ -17,7 +17,7 @@ fn start<const F: usize>(
     sizes: (usize, usize),
 ) -> Result<Board<F>, Failure<()>> {
     let seeds: Vec<NodeId> = (0..seeds).map(name).collect();
-    start_from(place, Origin::Seeds(&seeds), flash, sizes)
+    start_from(place, seeded(&seeds), flash, sizes)
 }
 
 /// Starts a node by value and in place, which must agree. The errors of the flash are left out.
@@ -114,7 +114,11 @@ fn flash_or_buffer_too_small_for_the_window_is_refused_at_the_start() {
 fn node_with_data_starts_whatever_its_sizes() {
     let flash = Medium::new(PAGES);
     let mut board = start::<256>((0, 1), &flash, DEFAULT).unwrap();
-    board.serve(Instant::ZERO, &mut |_| {}).unwrap();
+    // A sole seed listens for two seconds.
+    for micros in [0, 2_000_000] {
+        let now = Instant::from_micros(micros);
+        board.serve(now, &mut |_| {}).unwrap();
+    }
     assert!(start::<256>((0, 6), &flash, (8192, 1024)).is_ok());
 }
 

@@ -194,7 +194,7 @@ impl State for First {
 }
 
 #[test]
-fn state_may_leave_the_end_of_a_snapshot_unread() {
+fn stored_snapshot_opens_although_its_end_stays_unread() {
     let medium = Medium::new(36);
     let mut node = start(flash::<4096>(&medium)).expect("a good flash");
     offer(&mut node, 400);

@@ -13,7 +13,7 @@ use raft_driver::{Disk, Files, Flash, Instant, NodeId, Origin};
 
 use crate::cluster::{Cluster, start};
 use crate::common::new_fixtures;
-use crate::world::{LOADS, List, REFUSES_SNAPSHOTS};
+use crate::world::{LOADS, List, REFUSES_SNAPSHOTS, seeded};
 
 /// The members at the end. Node 3 was a seed and has been removed; node 4 joined later.
 const MEMBERS: [u64; 3] = [1, 2, 4];
@@ -175,16 +175,16 @@ fn released_flash_images_are_read_and_written_to() {
 /// Returns the description of the nodes before they stop.
 fn write_history<D: Disk<List>>(disk: impl Fn(u64) -> D) -> String {
     let seeds = [1, 2, 3].map(NodeId::new);
-    let mut cluster = Cluster::start(&[1, 2, 3], Origin::Seeds(&seeds), &disk);
+    let mut cluster = Cluster::start(&[1, 2, 3], seeded(&seeds), &disk);
     cluster.settle(0);
     cluster.execute(1..=SAVED);
     cluster.compact();
     // A restart begins a second term.
     drop(cluster);
-    let mut cluster = Cluster::start(&[1, 2, 3], Origin::Seeds(&seeds), &disk);
+    let mut cluster = Cluster::start(&[1, 2, 3], seeded(&seeds), &disk);
     cluster.settle(SAVED);
     // Node 4 receives its snapshot from the leader.
-    let newcomer = start(4, Origin::Seeds(&seeds), disk(4), cluster.now);
+    let newcomer = start(4, seeded(&seeds), disk(4), cluster.now);
     cluster.nodes.push((NodeId::new(4), newcomer));
     cluster.settle(SAVED);
     cluster.execute(SAVED + 1..LOGGED);
@@ -219,13 +219,13 @@ fn fixtures_are_written() {
 fn file_of_a_refused_snapshot_is_removed() {
     let (root, seeds) = (tempfile::tempdir().unwrap(), [1, 2].map(NodeId::new));
     let disk = |id: u64| Files::open(root.path().join(id.to_string())).unwrap();
-    let mut cluster = Cluster::start(&[1], Origin::Seeds(&seeds[..1]), disk);
+    let mut cluster = Cluster::start(&[1], seeded(&seeds[..1]), disk);
     cluster.settle(0);
     cluster.execute(1..=3);
     cluster.compact();
     REFUSES_SNAPSHOTS.set(true);
     LOADS.set(0);
-    let newcomer = start(2, Origin::Seeds(&seeds[..1]), disk(2), cluster.now);
+    let newcomer = start(2, seeded(&seeds[..1]), disk(2), cluster.now);
     cluster.nodes.push((seeds[1], newcomer));
     cluster.run_until(|_| LOADS.get() > 0);
     let files = fs::read_dir(root.path().join("2")).unwrap();

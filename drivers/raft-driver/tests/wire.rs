@@ -9,7 +9,7 @@ use raft_driver::{Disk, Instant, NodeId, Origin, Outcome, Output, Why};
 
 use crate::cluster::{Command, Driver, start};
 use crate::stored::{LOGGED, empty_flash, stored_cluster};
-use crate::world::List;
+use crate::world::{List, seeded};
 
 const BLANK: &[u8] = &[0];
 const MEMBER: &[u8] = &[1];
@@ -20,8 +20,10 @@ const BLANK_TOO: &[u8] = &[5];
 
 const STAMP: &[u8] = &[0xa1, 0xa2, 0xa3, 0xa4];
 const GROUP: &[u8] = &[0x11, 0x12, 0x13, 0x14, 0x15, 0x16, 0x17, 0x18];
+/// The low half of the FNV-1a hash of "test".
+const NAME: &[u8] = &[0x25, 0x2b, 0x7c, 0x19];
 const NODE_1: &[u8] = &[1, 0, 0, 0, 0, 0, 0, 0];
-const SEEDS: Origin<'_> = Origin::Seeds(&[NodeId::new(1), NodeId::new(2)]);
+const SEEDS: Origin<'_> = seeded(&[NodeId::new(1), NodeId::new(2)]);
 
 /// The driver messages and the outcomes that a node has produced.
 #[derive(Default)]
@@ -63,11 +65,14 @@ fn tell(node: &mut Driver<impl Disk<List>>, now: Instant, from: NodeId, parts: &
 fn empty_seeds_bootstrap_with_the_released_messages() {
     let (now, peer) = (Instant::ZERO, NodeId::new(2));
     let mut node = start(1, SEEDS, empty_flash(), now);
-    let answer = tell(&mut node, now, peer, &[BLANK, STAMP]).only();
-    assert_eq!(answer, [BLANK_TOO, STAMP].concat());
+    let answer = tell(&mut node, now, peer, &[BLANK, STAMP, NAME]).only();
+    assert_eq!(answer, [BLANK_TOO, STAMP, NAME].concat());
 
+    serve(&mut node, now);
+    // With two seeds, the node first listens for a running group.
+    let now = Instant::from_micros(2_000_000);
     let question = serve(&mut node, now).only();
-    assert_eq!((&question[..1], question.len()), (BLANK, 5));
+    assert_eq!(question, [BLANK, &question[1..5], NAME].concat());
     assert!(node.raft().is_none());
     tell(&mut node, now, peer, &[BLANK_TOO, &question[1..]]);
     serve(&mut node, now);
@@ -78,14 +83,17 @@ fn empty_seeds_bootstrap_with_the_released_messages() {
 fn newcomer_asks_to_join_with_the_released_messages() {
     let (now, peer) = (Instant::ZERO, NodeId::new(1));
     let mut node = start(2, SEEDS, empty_flash(), now);
-    let member = [MEMBER, GROUP, STAMP, NODE_1];
+    let member = [MEMBER, GROUP, STAMP, NODE_1, NAME];
     tell(&mut node, now, peer, &member);
     serve(&mut node, now);
     let raft = node.raft().unwrap();
     assert_eq!(raft.group().value(), 0x1817_1615_1413_1211);
     let incarnation = raft.identity().incarnation.value().to_le_bytes();
     let request = tell(&mut node, now, peer, &member).only();
-    assert_eq!(request, [NEWCOMER, GROUP, &incarnation, STAMP].concat());
+    assert_eq!(
+        request,
+        [NEWCOMER, GROUP, &incarnation, STAMP, NAME].concat()
+    );
 }
 
 #[test]
@@ -98,6 +106,7 @@ fn leader_adds_a_newcomer_with_the_released_messages() {
     let group = &node.raft().unwrap().group().value().to_le_bytes();
     let incarnation = &[0x21, 0x22, 0x23, 0x24];
 
+    // The newcomer sends no name, as one of release 9, and a node without seeds has none.
     let answer = tell(node, now, peer, &[BLANK, STAMP]).only();
     assert_eq!(answer, [MEMBER, group, &answer[9..13], id].concat());
     let answer = tell(node, now, peer, &[NEWCOMER, group, incarnation, &[0; 4]]).only();

@@ -11,6 +11,8 @@ use raft_driver::{
     Origin, Outcome, Output, Part, Place, Sink, Snapshot, Source, State, Stored,
 };
 
+use crate::snapshots::is_chunk;
+
 /// The applied commands, in order. The answer to a command is its position.
 #[derive(Default, Clone, PartialEq, Debug)]
 pub(crate) struct List(pub(crate) Vec<u32>);
@@ -181,6 +183,12 @@ pub(crate) fn name(place: usize) -> NodeId {
     NodeId::new(place as u64 + 1)
 }
 
+/// The origin of the tests' installation.
+pub(crate) const fn seeded(seeds: &[NodeId]) -> Origin<'_> {
+    let name = "test";
+    Origin::Seeds { name, seeds }
+}
+
 pub(crate) fn disk(flash: &Medium) -> Flash<Medium, Vec<u8>, SNAPSHOT_BYTES> {
     Flash::new(flash.clone(), vec![0; SNAPSHOT_BYTES + 1])
 }
@@ -222,6 +230,11 @@ impl World {
         let mut world = World::formed();
         world.run(20);
         let leader = world.leader().expect("settled");
+        // The followers have joined with the first snapshot. End the hold of that transfer, and
+        // forget its chunks.
+        world.with(leader, |node, _, _| assert!(node.checkpoint().unwrap()));
+        world.serve(leader);
+        world.sent.retain(|frame| !is_chunk(frame));
         (world, leader, (leader + 1) % 3)
     }
 
@@ -275,7 +288,7 @@ impl World {
             records: 0,
         };
         let memory = (vec![0; self.window_bytes], <[Place<Client>; 32]>::default());
-        let origin = Origin::Seeds(&self.seeds);
+        let origin = seeded(&self.seeds);
         let node = Node::start(settings, origin, disk, memory, self.noise, self.now);
         self.nodes[place] = Some(node.expect("a good flash"));
     }

@@ -2,11 +2,13 @@
 
 use paxos_driver::embedded_storage::nor_flash::NorFlash;
 use paxos_driver::{Config, Entry, Failure, Flash, Instant, Node, NodeId, Origin, Output};
-use paxos_driver::{Sink, Source, State, flashlog};
+use paxos_driver::{Outcome, Sink, Source, State, flashlog};
 
 /// Every board gets the same list, at every start. Once all three vote, an erased board joins again
 /// by itself. If one is erased before that, no command was acknowledged yet, so erase all three.
 pub const MEMBERS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
+/// An empty board joins only boards with the same name. Give each installation its own.
+const NAME: &str = "installation 1";
 
 /// The replicated state. The node saves it as a snapshot when its log fills up.
 #[derive(Default, Debug)]
@@ -61,14 +63,15 @@ impl<F: NorFlash> Board<F> {
     ///
     /// The flash has failed, is too small, or holds other data.
     pub fn start(me: NodeId, flash: F, seed: u64, now: Instant) -> Result<Self, F::Error> {
-        let (settings, origin) = (Config::builder(me), Origin::Seeds(&MEMBERS));
+        let (name, seeds) = (NAME, &MEMBERS);
+        let (settings, origin) = (Config::builder(me), Origin::Seeds { name, seeds });
         let disk = Flash::new(flash, [0; 4096]);
         let memory = ([0; 1024], Default::default());
         Node::start(settings, origin, disk, memory, seed, now).map(Board)
     }
 
     /// Handles an input, and returns when to wake. Sleep until then, but for a second at most.
-    /// `out` gets the messages to send, and the outcome of each command.
+    /// `out` gets the messages to send, and the outcome of each command. Then log `poll_notice`.
     ///
     /// # Errors
     ///
@@ -79,6 +82,12 @@ impl<F: NorFlash> Board<F> {
         input: Input<'_>,
         out: &mut dyn FnMut(Output<'_, Sum, Command>),
     ) -> Result<Option<Instant>, F::Error> {
+        // A board whose state differs from that of a majority withholds its answers.
+        let (is_outvoted, outcome) = (self.0.is_outvoted(), Outcome::Unknown);
+        let out = &mut |output: Output<'_, Sum, Command>| match output {
+            Output::Answer { client, .. } if is_outvoted => out(Output::Answer { client, outcome }),
+            output => out(output),
+        };
         match input {
             Input::Message(from, bytes) => self.0.handle(now, from, bytes, out)?,
             Input::Command(command) => self.0.execute(now, command, out),

@@ -36,9 +36,11 @@ const RESUME_FRAMES: u64 = 8;
 /// A [`Transceiver`] over an SX1276, SX1277 or SX1278.
 ///
 /// `transmit` never waits for the duty cycle: it returns [`Error::DutyCycle`], and goes on doing so
-/// until there is airtime for eight full frames, or for as many as an hour allows. The account is
-/// in RAM, so a restart forgets it. Sensing the channel blocks the CPU for up to four symbols,
-/// which is 4 ms at SF7 and 131 ms at SF12 with 125 kHz.
+/// until there is airtime for eight full frames, or for as many as an hour allows. In the first
+/// hour, while [the budget accrues](DutyCycle::per_mille), a frame needs only its own airtime.
+///
+/// Sensing the channel blocks the CPU for up to four symbols, which is 4 ms at SF7 and 131 ms at
+/// SF12 with 125 kHz.
 pub struct Lora<Spi, Pin, Time> {
     radio: Radio<Spi>,
     /// The chip's interrupt pin.
@@ -80,9 +82,11 @@ where
         dio0: Pin,
         timer: Time,
         settings: Settings,
-        duty_cycle: DutyCycle,
+        mut duty_cycle: DutyCycle,
         node: NodeId,
     ) -> Result<Self, Failure<Spi>> {
+        // The budget accrues from now, and not only from the first frame.
+        duty_cycle.next(timer.now(), Duration::ZERO);
         Ok(Self {
             radio: Radio::start(spi, settings).map_err(Error::Driver)?,
             dio0,
@@ -146,7 +150,7 @@ where
     ///
     /// Airtime comes back minute by minute. If the sender resumed at once, the first fragments of
     /// messages would use up each portion, and no message would arrive whole.
-    fn next_burst(&self, now: Instant) -> Option<Instant> {
+    fn next_burst(&mut self, now: Instant) -> Option<Instant> {
         let airtime = self.modulation.airtime(self.frame_bytes_max());
         // Take the longest burst that an hour's allowance can hold.
         let mut counts = (1..=RESUME_FRAMES).rev();
@@ -195,10 +199,7 @@ where
 
     /// 255, or less if so long a frame would exceed the duty cycle of a whole hour.
     fn frame_bytes_max(&self) -> usize {
-        let fits = |bytes: &usize| {
-            let airtime = self.modulation.airtime(*bytes);
-            self.duty_cycle.next(Instant::ZERO, airtime).is_some()
-        };
+        let fits = |bytes: &usize| self.modulation.airtime(*bytes) <= self.duty_cycle.hourly();
         (1..=FRAME_BYTES_MAX).rfind(fits).unwrap_or(0)
     }
 
@@ -212,8 +213,9 @@ where
             return Err(Error::TooLong { bytes_max });
         };
 
-        // If the duty cycle has just run out, stay silent until a whole burst is allowed.
-        if until > now && self.silent_until <= now {
+        // If the duty cycle has just run out, stay silent until a whole burst is allowed. After a
+        // start, that would keep the board out of its group for minutes.
+        if until > now && self.silent_until <= now && !self.duty_cycle.is_accruing(now) {
             self.silent_until = self.next_burst(now).unwrap_or(until);
         }
         let until = until.max(self.silent_until);

@@ -11,6 +11,7 @@ use harness::link_devices::lora_chip::{self, Time};
 use links::can::{Can, Controller, Settings};
 use links::fragments::Fragmented;
 use links::transports::airtime::{Modulation, SpreadingFactor};
+use links::transports::duty_cycle::DutyCycle;
 use links::{Addressed, EmbassyTimer, Error, Link, Timer};
 
 use crate::executor::{Executor, id, poll_once};
@@ -76,7 +77,8 @@ fn first_fragments_do_not_use_up_the_duty_cycle_as_it_comes_back() {
     const HOUR_SECONDS: u64 = 3_600;
     let mut executor = Executor::new();
     let modulation = Modulation::usual(SpreadingFactor::Sf9);
-    let (lora, chip) = lora_chip::start(id(1), modulation, 10);
+    let duty_cycle = DutyCycle::per_mille(10).after_silent_hour();
+    let (lora, chip) = lora_chip::start(id(1), modulation, duty_cycle);
     let addressed = Addressed::<_, 255>::new(lora, id(1)).unwrap();
     let mut link = Fragmented::<_, 253, 512, 1>::new(addressed).unwrap();
     let seconds = || Time.now().as_micros() / 1_000_000;

@@ -6,6 +6,7 @@ use std::pin::pin;
 use harness::link_devices::lora_chip::{self, Chip, Time};
 use links::lora::Lora;
 use links::transports::airtime::{Modulation, SpreadingFactor};
+use links::transports::duty_cycle::DutyCycle;
 use links::transports::radio;
 use links::{Addressed, Duration, Error, Instant, Timer, Transceiver};
 
@@ -14,7 +15,47 @@ use crate::executor::{Executor, id, poll_once};
 const MODULATION: Modulation = Modulation::usual(SpreadingFactor::Sf7);
 
 fn start(node: u64, per_mille: u16) -> (Lora<Chip, Chip, Time>, Chip) {
-    lora_chip::start(id(node), MODULATION, per_mille)
+    let duty_cycle = DutyCycle::per_mille(per_mille).after_silent_hour();
+    lora_chip::start(id(node), MODULATION, duty_cycle)
+}
+
+/// The clock goes on through the resets, as a real-time clock does.
+#[test]
+fn a_board_in_a_reset_loop_keeps_to_one_percent() {
+    let mut executor = Executor::new();
+    let (begin, mut frames) = (Time.now(), 0);
+    for _ in 0..20 {
+        let (mut lora, _) = lora_chip::start(id(1), MODULATION, DutyCycle::per_mille(10));
+        for _ in 0..30 {
+            frames += u64::from(executor.finish(lora.transmit(&[1; 30])).is_ok());
+            executor.step(1_000_000);
+        }
+    }
+    let allowed = Time.now().saturating_since(begin).saturating_div(100);
+    let used = MODULATION.airtime(30).saturating_mul(frames);
+    assert!(
+        allowed.saturating_div(2) < used && used <= allowed,
+        "{used:?}"
+    );
+}
+
+#[test]
+fn after_a_start_a_frame_waits_at_most_a_hundred_times_its_airtime() {
+    let mut executor = Executor::new();
+    executor.step(7_200_000_000);
+    let (mut lora, _) = lora_chip::start(id(1), MODULATION, DutyCycle::per_mille(10));
+    for bytes in [20, 255, 1, 64] {
+        // A refused longer frame does not delay this one.
+        assert!(executor.finish(lora.transmit(&[1; 255])).is_err());
+        let frame = vec![1; bytes];
+        let Err(Error::DutyCycle { until }) = executor.finish(lora.transmit(&frame)) else {
+            panic!("{bytes} bytes are sent without airtime");
+        };
+        let wait = until.saturating_since(Time.now());
+        assert!(wait <= MODULATION.airtime(bytes).saturating_mul(100));
+        executor.step(wait.as_micros());
+        assert_eq!(executor.finish(lora.transmit(&frame)), Ok(()));
+    }
 }
 
 #[slow]

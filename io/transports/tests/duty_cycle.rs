@@ -55,7 +55,8 @@ proptest! {
     #[test]
     fn no_hour_has_too_much_and_no_frame_waits_in_vain(traffic in traffic(), share in 1..100_u16) {
         let hourly = u64::from(share) * HOUR / 1000;
-        let (mut account, mut memory) = (DutyCycle::per_mille(share), Memory::default());
+        let mut account = DutyCycle::per_mille(share).after_silent_hour();
+        let mut memory = Memory::default();
         let mut now = 0;
         for (pause, airtime) in traffic {
             now += pause;
@@ -74,11 +75,34 @@ proptest! {
             }
         }
     }
+
+    /// A start may come at any reading of the clock.
+    #[test]
+    fn first_hour_has_its_share_of_the_time_so_far(
+        traffic in traffic(), share in 1..100_u16, began in 0..100 * HOUR,
+    ) {
+        let mut account = DutyCycle::per_mille(share);
+        account.next(Instant::from_micros(began), Duration::ZERO);
+        let (mut now, mut used) = (began, 0);
+        for (pause, airtime) in traffic {
+            now += pause / 100;
+            used += airtime;
+            let earned = began + (used * 1000).div_ceil(share.into());
+            if earned.max(now) >= began + HOUR {
+                break;
+            }
+            let duration = Duration::from_micros(airtime);
+            let start = account.next(Instant::from_micros(now), duration).unwrap();
+            prop_assert_eq!(start.as_micros(), earned.max(now));
+            account.record(start, duration);
+            now = start.as_micros() + airtime;
+        }
+    }
 }
 
 #[test]
 fn frame_longer_than_an_hours_share_is_never_sent() {
-    let account = DutyCycle::per_mille(1);
+    let mut account = DutyCycle::per_mille(1).after_silent_hour();
     let now = Instant::from_micros(5);
     assert_eq!(account.next(now, Duration::from_millis(3_600)), Some(now));
     assert_eq!(account.next(now, Duration::from_millis(3_601)), None);

@@ -62,6 +62,12 @@ static void handle_input(const node_input *input) {
         quorate_receive(&node, input->from, input->bytes, input->len);
         return;
     }
+    /* The command of an outvoted board would take effect, but get no answer. */
+    quorate_info info;
+    if (quorate_status(&node, &info, sizeof info) == QUORATE_OK && info.is_outvoted) {
+        app_done(QUORATE_ERR_OUTVOTED, 0);
+        return;
+    }
     int result = cancel_us == NEVER ? quorate_execute(&node, TOKEN, input->bytes, input->len) : QUORATE_ERR_BUSY;
     if (result == QUORATE_OK) {
         cancel_us = port_now_us() + CALL_TIMEOUT_US;

@@ -38,7 +38,7 @@ fn facts() -> Vec<String> {
         has_long_backoff call_timeout_ms);
     layout!(facts, "quorate_event", Event: kind node detail);
     layout!(facts, "quorate_info", Info: term commit erases bad_pages role leader is_voter
-        is_current is_group_updated is_old_key_retired is_removed is_majority_lost);
+        is_current is_group_updated is_old_key_retired is_removed is_majority_lost is_outvoted);
     layout!(facts, "quorate_config", Config: sizes flash_start flash_end timers id seed_count
         is_on_trial previous_version entropy key old_key context read write erase send done seeds);
     for (name, value) in CONSTANTS {
@@ -112,7 +112,7 @@ fn header_declares_the_functions_of_this_crate() {
     });
     // The `quorate_app_` functions are defined by the program.
     let declared: Vec<_> = declared.filter(|name| !name.contains("_app_")).collect();
-    assert_eq!((declared.len(), declared), (18, exported));
+    assert_eq!((declared.len(), declared), (19, exported));
 }
 
 #[test]

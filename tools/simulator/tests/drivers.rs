@@ -48,7 +48,6 @@ fn each_duty_of_the_caller_prevents_real_harm() {
         (Hazard::WipedDisk, "one-group"),
         (Hazard::RolledBackDisk, "same-state"),
         (Hazard::DuplicateId, "one-group"),
-        (Hazard::ForeignCluster, "one-group"),
     ] {
         let options = Options {
             only: Some(invariant),

@@ -2,7 +2,7 @@
 
 Release 1 has version 0 of the state, and the others version 1. Releases 1 to 4 are those of the
 README. Of the faulty images, "hanging" hangs late in its trial, "wrong-key" cannot rejoin, and
-"no-downgrade" cannot write version 0.
+"no-downgrade" cannot write version 0. "forgetful" does not record the board of a press.
 """
 
 import re
@@ -39,6 +39,7 @@ class Product(Group):
         self.acknowledged = {0}
         self.updating: Board | None = None
         self.must_be_revertible = True
+        self.must_agree = True
         self.listeners.append(self.observe)
 
     def observe(self, board: Board, text: str) -> None:
@@ -57,6 +58,8 @@ class Product(Group):
             self.after(PROBE_MICROS, lambda: expect(board.starts == starts, what))
         if self.must_be_revertible:
             expect("CannotRevert" not in text, "a board on trial can revert")
+        if self.must_agree:
+            expect("Diverged" not in text and "Outvoted" not in text, "the states agree")
 
     def write(self, board: Board, offset: int, name: str) -> None:
         board.download(board.FLASH + offset, (self.folder / name).read_bytes())
@@ -263,6 +266,33 @@ def operator_clears_the_failure_and_the_update_finishes(group: Product) -> None:
     group.expect_releases(2, 2, 2)
 
 
+def update_rolls_beside_an_outvoted_board_and_cures_it(group: Product) -> None:
+    wrong = group.boards[2]
+    group.must_agree = False
+    wrong.off()
+    wrong.install(next(p for p in group.programs if p.name == "release-forgetful"))
+    wrong.log.clear()
+    wrong.on()
+    group.serve_until(wrong, "Outvoted")
+    group.wait_for_line(group.boards[:2], "Diverged")
+    expect(not any(b.count("Outvoted") for b in group.boards[:2]), "only one board is outvoted")
+
+    # The outvoted board is not current, and yet must answer each turn and take its own.
+    for board in group.boards:
+        group.write(board, UPDATE.start, "release-4.bin")
+        board.log.clear()
+        board.on()
+        group.wait_for_line([board], "Outvoted" if board is wrong else CAUGHT_UP)
+    for _ in group.boards:
+        board = group.next_to_swap()
+        group.wait_for_line([board], "release 4 is confirmed")
+    # With the fix, the next press gives all boards the same state.
+    group.commit(group.boards[0])
+    group.run(30)
+    group.must_agree = True
+    group.expect_releases(4, 4, 4)
+
+
 SERIES = {
     "watchdog": [
         boards_without_a_page_or_a_bus_wait_without_a_reset,
@@ -279,6 +309,7 @@ SERIES = {
         power_cut_in_the_confirmation_is_no_failure,
         last_board_reverts_and_reads_the_snapshot_of_its_trial,
         operator_clears_the_failure_and_the_update_finishes,
+        update_rolls_beside_an_outvoted_board_and_cures_it,
     ],
 }
 

@@ -24,18 +24,20 @@ const QUEUED_FRAMES_MAX: usize = 8;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config {
-    /// An id that distinguishes this group from others on the same network.
+    /// An id that distinguishes this group from all others that a member could ever reach. Two
+    /// groups with the same id merge as soon as one device moves from one to the other.
     pub group: u16,
     /// The protocol period, in which each member probes one other. A round trip must fit in half of
     /// it, so use at least four times the usual one-way delay. The minimum is 2 microseconds.
     pub interval: Duration,
 }
 
-impl Default for Config {
-    /// Group 0, and an interval of a second.
-    fn default() -> Self {
+impl Config {
+    /// The settings of this [`group`](Self::group), with an interval of a second.
+    #[must_use]
+    pub const fn new(group: u16) -> Self {
         Self {
-            group: 0,
+            group,
             interval: Duration::from_secs(1),
         }
     }
@@ -105,7 +107,7 @@ pub(super) struct Probe<I> {
 /// use membership_core::Instant;
 ///
 /// let now = Instant::ZERO;
-/// let [mut ada, mut bob] = [1, 2].map(|me| Swim::<u16, 16>::new(now, me, [], Config::default(), u64::from(me)));
+/// let [mut ada, mut bob] = [1, 2].map(|me| Swim::<u16, 16>::new(now, me, [], Config::new(7), u64::from(me)));
 /// bob.join(now, 1)?;
 ///
 /// // The driver carries frames until there are none.

@@ -19,6 +19,14 @@ fn exact(deviations: f64) -> f64 {
     -((0..=STEPS).map(part).sum::<f64>() * step / 3.0).log10()
 }
 
+/// The defaults without a pause, so that Φ follows from the distribution alone.
+fn strict(interval: Duration) -> Config {
+    Config {
+        pause: Duration::ZERO,
+        ..Config::new(interval)
+    }
+}
+
 /// A monitor after `beats` heartbeats at this interval, and the time of the last one.
 fn regular(interval: Duration, beats: u32, config: Config) -> (Monitor, Instant) {
     let mut now = Instant::ZERO;
@@ -36,7 +44,7 @@ fn phi_is_the_logarithm_within_a_hundredth() {
     let deviation_min = Duration::from_millis(100);
     let config = Config {
         deviation_min,
-        ..Config::new(second)
+        ..strict(second)
     };
     let (monitor, last) = regular(second, 2_000, config);
     for micros in (0..1_500_000).step_by(997) {
@@ -57,7 +65,7 @@ fn eight_is_once_in_a_hundred_million() {
         2_000,
         Config {
             deviation_min,
-            ..Config::new(second)
+            ..strict(second)
         },
     );
     let silence = monitor
@@ -75,9 +83,10 @@ proptest! {
     #[test]
     fn deadline_is_the_first_moment_with_that_phi(
         intervals in prop::collection::vec(1..5_000_000_000u64, 0..30), floor in 0..200_000_000u64, wanted in 0..=50_435u16,
+        interval in prop::sample::select(&[100, 7_200_000]),
     ) {
         let config = Config {
-            interval: Duration::from_millis(100),
+            interval: Duration::from_millis(interval),
             deviation_min: Duration::from_micros(floor),
             pause: Duration::from_micros(floor % 977),
         };
@@ -98,7 +107,7 @@ proptest! {
     #[test]
     fn phi_grows_with_the_silence(beats in 0..40u32, mut moments: [u32; 8]) {
         let interval = Duration::from_millis(250);
-        let (monitor, last) = regular(interval, beats, Config::new(interval));
+        let (monitor, last) = regular(interval, beats, strict(interval));
         moments.sort_unstable();
         let phi = moments.map(|micros| monitor.phi(last.saturating_add(Duration::from_micros(micros.into()))));
         prop_assert!(phi.is_sorted());
@@ -114,7 +123,7 @@ fn deviation_is_learned() {
     let deviation_min = Duration::from_millis(1);
     let config = Config {
         deviation_min,
-        ..Config::new(Duration::from_secs(2))
+        ..strict(Duration::from_secs(2))
     };
     let mut monitor = Monitor::new(at(0), config);
     let (mut now, mut waits) = (at(0), Vec::new());
@@ -140,40 +149,43 @@ fn deviation_is_learned() {
 #[test]
 fn long_intervals_do_not_cancel_and_nothing_drifts() {
     let hour = Duration::from_secs(3_600);
-    let deviation_min = Duration::from_micros(100);
+    let deviation_min = Duration::from_micros(1_600);
     let (mut monitor, mut now) = regular(
         hour,
         3,
         Config {
             deviation_min,
-            ..Config::new(hour)
+            ..strict(hour)
         },
     );
     for beat in 0..100_000 {
         now = now
             .saturating_add(hour)
-            .saturating_add(Duration::from_micros(beat % 2 * 1_000));
+            .saturating_add(Duration::from_micros(beat % 2 * 16_000));
         monitor.handle_heartbeat(now);
     }
     let wait = monitor
         .deadline(Phi::new(8))
         .saturating_since(now)
         .saturating_sub(hour);
-    // Half a millisecond to both sides of the mean: a deviation of 0.75 ms with the margin.
-    assert!((4_200..5_400).contains(&wait.as_micros()), "{wait:?}");
+    // 8 ms to both sides of the mean: a deviation of 12 ms with the margin. The unit is 16 µs.
+    assert!(
+        (4_200..5_400).contains(&(wait.as_micros() / 16)),
+        "{wait:?}"
+    );
 }
 
 #[test]
 fn silence_of_years_is_the_most_there_is() {
     let second = Duration::from_secs(1);
-    let (monitor, _) = regular(second, 10, Config::new(second));
+    let (monitor, _) = regular(second, 10, strict(second));
     assert_eq!(monitor.phi(Instant::MAX), Phi::MAX);
 }
 
 #[test]
 fn time_that_runs_back_is_no_silence_and_no_news() {
     let second = Duration::from_secs(1);
-    let (mut monitor, last) = regular(second, 50, Config::new(second));
+    let (mut monitor, last) = regular(second, 50, strict(second));
     assert_eq!(monitor.phi(Instant::ZERO), Phi::new(0));
     monitor.handle_heartbeat(Instant::ZERO);
     assert_eq!(monitor.phi(last), Phi::new(0));
@@ -184,7 +196,7 @@ fn time_that_runs_back_is_no_silence_and_no_news() {
 #[test]
 fn first_heartbeat_is_no_interval() {
     let second = Duration::from_secs(1);
-    let mut monitor = Monitor::new(at(0), Config::new(second));
+    let mut monitor = Monitor::new(at(0), strict(second));
     let before = monitor.deadline(Phi::new(8)).saturating_since(at(0));
     monitor.handle_heartbeat(at(500_000));
     assert_eq!(
@@ -196,7 +208,7 @@ fn first_heartbeat_is_no_interval() {
 #[test]
 fn outage_is_clamped_and_a_new_rate_is_learned() {
     let second = Duration::from_secs(1);
-    let (mut monitor, mut now) = regular(second, 200, Config::new(second));
+    let (mut monitor, mut now) = regular(second, 200, strict(second));
     let wait = |monitor: &Monitor, now| {
         monitor
             .deadline(Phi::new(8))
@@ -221,7 +233,7 @@ fn outage_is_clamped_and_a_new_rate_is_learned() {
 #[test]
 fn heartbeat_with_a_time_far_ahead_does_not_hide_a_later_crash() {
     let second = Duration::from_secs(1);
-    let (mut monitor, _) = regular(second, 200, Config::new(second));
+    let (mut monitor, _) = regular(second, 200, strict(second));
     for now in [86_400_000, 202_000, 203_000] {
         monitor.handle_heartbeat(at(now));
     }
@@ -243,7 +255,7 @@ fn error_of_the_learned_deviation_does_not_multiply_false_positives() {
     let tails: Vec<_> = (0..=300)
         .map(|step| exact(f64::from(step) / 20.0))
         .collect();
-    let mut monitor = Monitor::new(at(0), Config::new(Duration::from_secs(1)));
+    let mut monitor = Monitor::new(at(0), strict(Duration::from_secs(1)));
     let (mut now, mut mistakes) = (at(0), [0.0; LEVELS.len()]);
     for _ in 0..BEATS {
         let normal = (-2.0 * uniform().ln()).sqrt() * (std::f64::consts::TAU * uniform()).cos();
@@ -263,4 +275,44 @@ fn error_of_the_learned_deviation_does_not_multiply_false_positives() {
         "{ratios:?}"
     );
     assert!((2.0..10.0).contains(&ratios[4]), "{ratios:?}");
+}
+
+/// How often Φ reaches 8 with the defaults, in 2,000 heartbeats with a jitter of 1 %.
+fn false_alarms(interval: Duration, lost_percent: u64) -> usize {
+    let mut chance = Jitter::new(5);
+    let mut monitor = Monitor::new(Instant::ZERO, Config::new(interval));
+    let micros = interval.as_micros();
+    let is_false_alarm = |beat: &u64| {
+        let now = Instant::from_micros(beat * micros + chance.below(micros / 100));
+        if chance.below(100) < lost_percent {
+            return false;
+        }
+        let is_suspected = monitor.phi(now) >= Phi::new(8);
+        monitor.handle_heartbeat(now);
+        is_suspected
+    };
+    (1..=2_000).filter(is_false_alarm).count()
+}
+
+#[test]
+fn sender_with_hours_between_heartbeats_is_trusted() {
+    for hours in [2, 24, 24 * 30] {
+        assert_eq!(false_alarms(Duration::from_secs(hours * 3_600), 0), 0);
+    }
+}
+
+#[test]
+fn lost_heartbeat_is_no_failure_by_default() {
+    assert_eq!(false_alarms(Duration::from_secs(1), 1), 0);
+}
+
+#[test]
+fn dead_sender_is_suspected_within_six_intervals_by_default() {
+    for interval in [1, 60, 7_200, 86_400].map(Duration::from_secs) {
+        for beats in [0, 100] {
+            let (monitor, last) = regular(interval, beats, Config::new(interval));
+            let now = last.saturating_add(interval.saturating_mul(6));
+            assert!(monitor.phi(now) >= Phi::new(8), "{interval:?}");
+        }
+    }
 }

@@ -24,7 +24,7 @@ pub(super) struct Member<const N: usize> {
 impl<const N: usize> Member<N> {
     pub(super) fn new(now: Instant, me: u16, seed: u64) -> Self {
         Member {
-            swim: Swim::new(now, me, [], Config::default(), seed << 16 | u64::from(me)),
+            swim: Swim::new(now, me, [], Config::new(0), seed << 16 | u64::from(me)),
             events: Vec::new(),
             packet: PACKET,
         }

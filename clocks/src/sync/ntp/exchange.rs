@@ -21,10 +21,12 @@ pub struct Assumptions {
     /// The earliest time that a server may report, even a wrong one. It selects the NTP era; see
     /// [`Timestamp::wall`]. The default is 1 January 1970, which works until February 2106.
     pub pivot: WallTime,
-    /// The local oscillator's maximum drift. The default is 15 ppm, the figure of [Mills10 §7.2]
-    /// for a common crystal. Cheap or cold crystals need up to 100 ppm.
+    /// The local oscillator's maximum drift. The default is 100 ppm, which holds for cheap and cold
+    /// crystals too. The 15 ppm of [Mills10 §7.2] hold only for a clock whose frequency is
+    /// corrected, and this client never steers its clock. An RC oscillator needs far more.
     pub drift: Drift,
-    /// The resolution of the local clock. The default is 1 µs; increase it for a longer tick.
+    /// The resolution of the local clock. The default is 1 ms, the usual tick of an RTOS. Lower it
+    /// for a finer clock, which narrows the error bound, and raise it for a longer tick.
     pub precision: Duration,
     /// What is known about the paths to all servers. The default assumes nothing, so the whole
     /// delay may be in one direction, and the error is half of it.
@@ -37,8 +39,8 @@ impl Default for Assumptions {
     fn default() -> Self {
         Self {
             pivot: WallTime::EPOCH,
-            drift: Drift::from_ppb(15_000),
-            precision: Duration::from_micros(1),
+            drift: Drift::from_ppb(100_000),
+            precision: Duration::from_millis(1),
             path: Path::default(),
             error_max: Duration::from_secs(1),
         }
@@ -69,8 +71,8 @@ impl Default for Assumptions {
 /// let sample = exchange.judge(Instant::from_micros(5_000), &answer, &Assumptions::default()).unwrap();
 /// assert_eq!(sample.estimate.offset.as_micros(), 1_799_999_999_997_000);
 /// assert_eq!(sample.delay, Duration::from_millis(4));
-/// // Half the delay, and a microsecond each for the two clocks' precision and for drift.
-/// assert_eq!(sample.estimate.error, Duration::from_micros(2_003));
+/// // Half the delay, this clock's precision, and 1 µs each for the server's and for drift.
+/// assert_eq!(sample.estimate.error, Duration::from_micros(3_002));
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

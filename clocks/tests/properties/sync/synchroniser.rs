@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use network::{Faults, Network, START, Server};
 
-use crate::sync::path_in_micros;
+use crate::sync::{fine_clock, path_in_micros};
 
 mod invariants;
 mod network;
@@ -17,6 +17,13 @@ mod recovery;
 mod wrong_clock;
 
 const MILLI: u64 = 1_000_000;
+
+fn fine() -> Config {
+    Config {
+        assumptions: fine_clock(),
+        ..Config::default()
+    }
+}
 
 fn honest() -> impl Strategy<Value = Server> {
     let way = || (0..50 * MILLI, 0..50 * MILLI).prop_map(|(min, more)| (min, min + more));
@@ -202,7 +209,7 @@ fn asymmetry_within_the_declared_bound_makes_errors_small() {
     let config = Config {
         assumptions: Assumptions {
             path: path_in_micros(49_000, 2_000),
-            ..Assumptions::default()
+            ..fine_clock()
         },
         ..Config::default()
     };
@@ -240,7 +247,7 @@ fn initial_burst_is_followed_by_regular_polls() {
 #[test]
 fn interval_follows_from_the_errors() {
     let interval = |way| {
-        let mut network = Network::new(Config::default(), vec![Server::honest(way, way)], 1);
+        let mut network = Network::new(fine(), vec![Server::honest(way, way)], 1);
         network.run(20_000);
         network.machine.status(0).unwrap().interval.as_micros() / 1_000_000
     };
@@ -322,7 +329,7 @@ fn polls_of_a_silent_server_back_off_until_it_responds() {
 /// 15 ppm add up to a second in 18 hours, after which the samples are unusable.
 #[test]
 fn estimate_is_lost_when_silence_makes_the_error_too_large() {
-    let mut network = Network::new(Config::default(), vec![Server::honest(MILLI, MILLI)], 1);
+    let mut network = Network::new(fine(), vec![Server::honest(MILLI, MILLI)], 1);
     network.run(600);
     network.faults.lost = 1_000;
     network.run(15 * 3_600);

@@ -23,18 +23,20 @@ use crate::protocol::Protocol;
 use crate::state::fnv1a;
 
 impl<const N: usize> Admission<N> {
-    /// Whether this is the lowest seed, and all others have recently reported empty storage.
+    /// Whether this is the lowest seed, all others have recently reported empty storage, and this
+    /// node has listened for long enough.
     fn may_bootstrap(&self, blanks: &Blanks<N>, now: Instant) -> bool {
-        let mut founders = self.initial_members().iter().zip(&blanks.0).peekable();
+        let founders = self.initial_members().iter().zip(&blanks.trusted_until);
+        let mut founders = founders.peekable();
         let is_ready = |(seed, until): (&NodeId, &Instant)| {
             *seed == self.id || *seed > self.id && now < *until
         };
-        founders.peek().is_some() && founders.all(is_ready)
+        now >= blanks.listening.founds_at && founders.peek().is_some() && founders.all(is_ready)
     }
 
     /// Records that a seed has just reported empty storage.
     fn note_blank(&self, blanks: &mut Blanks<N>, from: NodeId, now: Instant) {
-        let seeds = self.seeds.iter().zip(&mut blanks.0);
+        let seeds = self.seeds.iter().zip(&mut blanks.trusted_until);
         for (_, until) in seeds.filter(|(seed, _)| **seed == from) {
             *until = now.saturating_add(self.retry.answer_lifetime());
         }
@@ -222,19 +224,21 @@ impl<const N: usize> Admission<N> {
             return Ok(());
         }
         self.next_request_at = latest.saturating_add(self.retry.interval());
+        if let MaybeMember::Blank(_, blanks) = machine
+            && latest < blanks.listening.founds_at
+        {
+            // A long backoff must not delay the bootstrap.
+            self.next_request_at = self.next_request_at.min(blanks.listening.founds_at);
+        }
+        let raft = machine.raft();
         if self.deadline(raft).is_none() {
             return Ok(());
         }
 
         // With backoff, the first request after progress goes only to the known leader.
         let is_direct = self.retry.note_request() && self.leader != self.id;
-        let message = match raft {
-            None => DriverMessage::Blank {
-                stamp: stamp(self.entropy, self.retry.period(now)),
-            },
-            Some(_) if !self.is_stored => return Ok(()),
-            // Zero is never a valid stamp, so the leader answers this request with a valid one.
-            Some(raft) => newcomer(raft, 0),
+        let Some(message) = self.request(raft, now) else {
+            return Ok(());
         };
 
         let seeds = self.seeds.iter().copied();
@@ -245,5 +249,22 @@ impl<const N: usize> Admission<N> {
             }
         }
         Ok(())
+    }
+
+    /// The request for the group, or for admission to it. There is none while a new incarnation is
+    /// not durable.
+    #[inline(never)]
+    pub(super) fn request<P: Protocol + ?Sized>(
+        &self,
+        raft: Option<&P>,
+        now: Instant,
+    ) -> Option<DriverMessage<'static>> {
+        match raft {
+            None => Some(DriverMessage::Blank {
+                stamp: stamp(self.entropy, self.retry.period(now)),
+            }),
+            // Zero is never a valid stamp, so the leader answers this request with a valid one.
+            Some(raft) => self.is_stored.then(|| newcomer(raft, 0)),
+        }
     }
 }

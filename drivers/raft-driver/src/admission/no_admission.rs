@@ -12,8 +12,10 @@ use quorum::NodeId;
 use raft_core::error::{ChangeError, RestoreError};
 use raft_core::{Identity, LogIndex};
 
+use crate::Notice;
 use crate::message::DriverMessage;
 pub(crate) use maybe_member::MaybeMember;
+pub(crate) use origin::Name;
 pub use origin::Origin;
 
 /// Stands in for the progress of bootstrapping or joining. It sends nothing, and sets no timer.
@@ -48,7 +50,7 @@ impl<const N: usize> Admission<N> {
     pub(crate) const fn new<B, P>(
         _: NodeId,
         _: u64,
-        _: Origin<'_>,
+        _: &[NodeId],
         _: &MaybeMember<B, P, N>,
     ) -> Self {
         Admission
@@ -56,6 +58,33 @@ impl<const N: usize> Admission<N> {
 
     pub(crate) const fn with_election_timeout(self, _: Duration) -> Self {
         self
+    }
+
+    pub(crate) const fn set_name(&self, _: Option<Name>) {}
+
+    pub(crate) const fn name(&self) -> Option<Name> {
+        None
+    }
+
+    pub(crate) const fn listen<B, P>(&self, _: &mut MaybeMember<B, P, N>, _: Instant) {}
+
+    pub(crate) const fn note_frame<B, P>(
+        &self,
+        _: &mut MaybeMember<B, P, N>,
+        _: Instant,
+        _: NodeId,
+    ) -> Option<DriverMessage<'static>> {
+        None
+    }
+
+    pub(crate) const fn check_name<B, P>(
+        &self,
+        _: &mut MaybeMember<B, P, N>,
+        _: (Instant, NodeId),
+        _: DriverMessage<'_>,
+        _: &[u8],
+    ) -> Result<(), Option<Notice>> {
+        Ok(())
     }
 
     pub(crate) const fn is_bootstrapping(&self) -> bool {

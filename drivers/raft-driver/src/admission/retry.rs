@@ -87,6 +87,11 @@ impl Retry {
         self.first_interval().saturating_mul(4)
     }
 
+    /// How long a blank node listens for a running group. An election takes up to half of that.
+    pub(super) const fn listening_time(&self) -> Duration {
+        self.timeout.saturating_mul(4)
+    }
+
     /// An upper bound on the age of a valid stamp, which is two periods.
     #[cfg(feature = "std")]
     pub(super) const fn stamp_age_max(&self) -> Duration {

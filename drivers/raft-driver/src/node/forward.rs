@@ -23,6 +23,7 @@ use raft_core::{EntryId, EntryKind, GroupId, LogIndex, Term};
 
 use super::senders::{Arrival, REFUSED, SPAN, Senders};
 use super::{MaybeMember, Node, Out};
+use crate::admission::Name;
 use crate::clients::Clients;
 use crate::disk::low_half;
 use crate::message::{BYTES_MAX, COMMAND_HEADER_BYTES, DriverMessage, Number};
@@ -420,10 +421,22 @@ fn send_command<S: State, C, const F: usize>(
 }
 
 /// Sends a driver message that carries no command.
-#[inline(never)]
 pub(super) fn send<S: State, C>(to: NodeId, message: DriverMessage<'_>, out: &mut Out<'_, S, C>) {
+    send_named(to, message, None, out);
+}
+
+/// Like [`send`], with the name of the installation behind the message.
+#[inline(never)]
+pub(super) fn send_named<S: State, C>(
+    to: NodeId,
+    message: DriverMessage<'_>,
+    name: Option<Name>,
+    out: &mut Out<'_, S, C>,
+) {
     let mut bytes = Vec::<u8, BYTES_MAX>::new();
-    if message.write(&mut bytes).is_some() {
+    if message.write(&mut bytes).is_some()
+        && name.is_none_or(|name| bytes.extend_from_slice(&name.to_bytes()).is_ok())
+    {
         let bytes = &bytes;
         out(Output::Send { to, bytes });
     }

@@ -59,7 +59,9 @@ impl<S: State> Loaded<S> {
         disk: &mut D,
         descriptor: &Snapshot,
     ) -> Result<bool, D::Error> {
-        self.0 = load(disk, descriptor)?.map(|state| (*descriptor, Box::new(state)));
+        let mut unread = 0;
+        let state = load(disk, descriptor, &mut unread)?.filter(|_| unread == 0);
+        self.0 = state.map(|state| (*descriptor, Box::new(state)));
         Ok(self.0.is_some())
     }
 
@@ -71,7 +73,7 @@ impl<S: State> Loaded<S> {
     ) -> Result<Option<S>, D::Error> {
         match self.0.take().filter(|(cached, _)| cached == descriptor) {
             Some((_, state)) => Ok(Some(*state)),
-            None => load(disk, descriptor),
+            None => load(disk, descriptor, &mut 0),
         }
     }
 }
@@ -94,6 +96,6 @@ impl<S: State> Loaded<S> {
         disk: &mut D,
         descriptor: &Snapshot,
     ) -> Result<Option<S>, D::Error> {
-        load(disk, descriptor)
+        load(disk, descriptor, &mut 0)
     }
 }

@@ -9,11 +9,12 @@
 use clocks::{Instant, Latest};
 use quorum::NodeId;
 use raft_core::error::ChangeError;
-use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
+use raft_core::{ConfigBuilder, LogIndex, Raft, Ready, Recovered, Snapshot};
 
+use super::comparison::Digests;
 use super::forward::send;
 use super::serve::Frames;
-use super::{Forward, Loaded, Node, Origin, Out, with_driver_settings};
+use super::{Forward, Loaded, Node, Out, with_driver_settings};
 use crate::admission::{Admission, Backoff, MaybeMember, newcomer};
 use crate::disk::low_half;
 use crate::protocol::sizes;
@@ -62,7 +63,7 @@ where
             }
         }
 
-        let admission = Admission::new(id, seed, Origin::Seeds(seeds), &self.machine);
+        let admission = Admission::new(id, seed, seeds, &self.machine);
         self.admission = admission.with_election_timeout(timeout);
         self.admission.resume_founding(founders);
         self.admission.back_off(backoff);
@@ -71,27 +72,24 @@ where
         Ok(())
     }
 
-    /// Like [`serve`](Node::serve), but it sends no Raft frame, and `load` builds the state from a
-    /// received snapshot. The runner takes the frames with `transmit_one`.
+    /// Like [`serve`](Node::serve), but it sends no Raft frame. `load` builds the state from a
+    /// received snapshot, and `digests` saves it for a comparison. The runner takes the frames with
+    /// `transmit_one`.
     #[inline(never)]
     pub(crate) fn serve_without_frames(
         &mut self,
         now: Instant,
         load: impl Copy + Fn(&mut D, &Snapshot) -> Option<S>,
+        digests: impl Copy + Fn(&S, LogIndex) -> Option<Digests>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
         let load = |_: &mut Loaded<S>, disk: &mut D, snapshot: &Snapshot| Ok(load(disk, snapshot));
-        self.serve_with(now, Ready::Only(&[]), load, out)
+        self.serve_with(now, Ready::Only(&[]), load, digests, out)
     }
 
     /// Whether this incarnation still requests admission, or promotion to voter.
     pub(crate) fn is_joining(&self) -> bool {
         self.admission.deadline(self.raft()).is_some()
-    }
-
-    /// Lets a node with empty storage ask this leader for admission, in addition to its seeds.
-    pub(crate) fn note_leader(&mut self, leader: NodeId) {
-        self.admission.note_leader(leader);
     }
 
     /// Takes the node that last requested admission from this leader, and the result.

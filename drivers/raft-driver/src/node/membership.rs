@@ -9,7 +9,7 @@ use quorum::NodeId;
 use raft_core::LogIndex;
 use raft_core::error::{ChangeError, ReconfigureError};
 
-use super::forward::send;
+use super::forward::send_named;
 use super::{Node, Out};
 use crate::admission::admit;
 use crate::message::DriverMessage;
@@ -33,9 +33,16 @@ where
         &mut self,
         now: Instant,
         from: NodeId,
-        message: DriverMessage<'_>,
+        (message, bytes): (DriverMessage<'_>, &[u8]),
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
+        let arrival = (self.latest.now(), from);
+        let admission = &mut self.admission;
+        if let Err(notice) = admission.check_name(&mut self.machine, arrival, message, bytes) {
+            notice.into_iter().for_each(|notice| self.report(notice));
+            return Ok(());
+        }
+
         if let (DriverMessage::Newcomer { group, .. }, Some(raft)) =
             (message, self.machine.raft_mut())
             && cfg!(feature = "admission")
@@ -47,12 +54,15 @@ where
             raft.wake(now)?;
         }
 
-        let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
+        let name = self.admission.name();
+        let send = &mut |to, message: DriverMessage<'_>| send_named(to, message, name, out);
         let handled = self
             .admission
             .handle_message(&mut self.machine, now, from, message, send);
         if let Some(newcomer) = handled.map_err(Failure::Restore)?
             && let Some(raft) = self.machine.raft_mut()
+            // A learner must get the first snapshot, and not build on its own default state.
+            && !(self.snapshots.is_saving() && raft.base().index == LogIndex::ZERO)
         {
             let caught_up = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
             // A refused change is retried, because the joining node repeats its request.
@@ -66,6 +76,15 @@ where
             self.admitted.replace((newcomer.node, result));
         }
         Ok(())
+    }
+
+    /// Asks the sender of a frame for admission, if this node still has to join. No seed may be
+    /// left in its group.
+    pub(super) fn ask_sender(&mut self, from: NodeId, out: &mut Out<'_, S, C>) {
+        let now = self.latest.now();
+        if let Some(request) = self.admission.note_frame(&mut self.machine, now, from) {
+            send_named(from, request, self.admission.name(), out);
+        }
     }
 
     /// Asks for the log's first snapshot once the group has a learner, as every member but the
@@ -83,6 +102,12 @@ where
         }
     }
 
+    /// Asks for a compaction, because the log window has no room for a membership change.
+    #[cfg(feature = "runner")]
+    pub(crate) const fn note_lack_of_room(&mut self) {
+        self.snapshots.note_lack_of_room();
+    }
+
     /// Whether the initial members do not all vote yet.
     #[cfg(feature = "runner")]
     pub(crate) const fn is_bootstrapping(&self) -> bool {
@@ -95,8 +120,10 @@ where
         now: Instant,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
+        let name = self.admission.name();
+        let send = &mut |to, message: DriverMessage<'_>| send_named(to, message, name, out);
         let latest = self.latest.now();
+        self.admission.listen(&mut self.machine, latest);
         let was_founding = self.admission.is_founding();
         let result = self.admission.drive(&mut self.machine, now, latest, send);
 

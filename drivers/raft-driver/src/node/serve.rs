@@ -6,10 +6,12 @@
 //! record to store, so the steps repeat until there is nothing to compact.
 
 use clocks::Instant;
-use raft_core::{Committed, Event, ReadOutcome, Ready, Snapshot};
+use raft_core::{Committed, EntryId, Event, LogIndex, ReadOutcome, Ready, Snapshot, Term};
 
+use super::comparison::{Digest, Digests};
 use super::forward::{answer, answer_read};
 use super::heap::Loaded;
+use super::snapshot::SMALL_BYTES;
 use super::{MaybeMember, Node, Out, RecordKind};
 use crate::protocol::Start;
 use crate::{Disk, Failure, Outcome, Output, Place, State, Stored, Why};
@@ -23,6 +25,17 @@ pub(super) enum Frames {
     One(usize),
 }
 
+/// Saves a state for a comparison at `index`. Returns `None` if it is too large for that.
+#[inline(never)]
+fn digests_of<S: State>(state: &S, index: LogIndex) -> Option<Digests> {
+    let saved = crate::save(state, EntryId::new(index, Term::ZERO), |_| {});
+    let current = Digest::new(S::VERSION, saved.checksum);
+    (saved.size <= SMALL_BYTES).then_some(Digests {
+        current,
+        oldest: current,
+    })
+}
+
 impl<S, D, C, B, W, const N: usize, const F: usize, P> Node<S, D, C, B, W, N, F, P>
 where
     S: State,
@@ -32,7 +45,8 @@ where
     W: AsMut<[Place<C>]>,
     P: Start<B>,
 {
-    /// Does all pending work: sends, stores, applies, answers, compacts and admits new members.
+    /// Does all pending work: sends, stores, applies, answers, compacts, admits new members and
+    /// compares states.
     ///
     /// A leader outputs its entries before it stores them. If the disk blocks, send each frame from
     /// within `out`, so that the followers store meanwhile and a write waits for only one sync.
@@ -63,20 +77,28 @@ where
         ready: Ready<'_>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
+        // The log must not build on `Default`, which an update can change. So its first entries
+        // are compacted at once, and each member that joins gets a snapshot.
+        if (self.raft()).is_some_and(|raft| raft.base().index == LogIndex::ZERO) {
+            self.snapshots.request_first();
+        }
         self.serve_with(
             now,
             ready,
             |loaded, disk, descriptor| loaded.take(disk, descriptor),
+            digests_of,
             out,
         )
     }
 
-    /// Like `serve_ready`, with `load` to build the state from a received snapshot.
+    /// Like `serve_ready`, with `load` to build the state from a received snapshot, and `digests`
+    /// to save it for a comparison.
     pub(super) fn serve_with(
         &mut self,
         now: Instant,
         ready: Ready<'_>,
         load: impl Copy + Fn(&mut Loaded<S>, &mut D, &Snapshot) -> Result<Option<S>, D::Error>,
+        digests: impl Copy + Fn(&S, LogIndex) -> Option<Digests>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
         // A node that has lost acknowledged entries must not vote or acknowledge again.
@@ -95,15 +117,16 @@ where
             self.finish_snapshot(now)?;
             // The disk may block, so the frames and answers that need no write go first. The
             // protocol builds no vote or acknowledgement before its record is durable.
-            self.output(now, ready, load, out)?;
+            self.output(now, ready, load, digests, out)?;
             self.persist(now)?;
-            self.output(now, ready, load, out)?;
+            self.output(now, ready, load, digests, out)?;
             if !self.compact(out)? {
                 break;
             }
         }
 
         self.retransmit(out);
+        self.compare(digests, out);
 
         // End the commands and reads that have waited too long.
         let now = self.latest.now();
@@ -118,16 +141,41 @@ where
         Ok(())
     }
 
+    /// Does this node's part in comparing the members' states, and reports a difference.
+    fn compare(
+        &mut self,
+        digests: impl Fn(&S, LogIndex) -> Option<Digests>,
+        out: &mut Out<'_, S, C>,
+    ) {
+        let time = (self.latest.now(), self.client_timeout());
+        let digests = |index| digests(&self.state, index);
+        let send = |to, bytes: &[u8]| out(Output::Send { to, bytes });
+        if let Some(raft) = self.machine.member()
+            && !self.admission.is_bootstrapping()
+            && let Some(notice) = self.comparison.turn(raft, time, digests, send)
+        {
+            self.report(notice);
+        }
+        // An outvoted leader would pass its state on in snapshots, and so make it the majority's.
+        if let Some(raft) = self.machine.member()
+            && let Some(successor) = self.comparison.poll_successor(raft)
+            && let Some(raft) = self.machine.raft_mut()
+        {
+            let _ = raft.transfer(time.0, successor);
+        }
+    }
+
     /// Outputs the frames that are due, applies the committed commands, and answers the clients.
     fn output(
         &mut self,
         now: Instant,
         ready: Ready<'_>,
         load: impl Fn(&mut Loaded<S>, &mut D, &Snapshot) -> Result<Option<S>, D::Error>,
+        digests: impl Fn(&S, LogIndex) -> Option<Digests>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
         self.transmit(now, ready, Frames::All, out)?;
-        self.apply(load, out)?;
+        self.apply(load, digests, out)?;
         if self.answer_readers(out) {
             // The next heartbeat round for reads can start once the previous one is answered.
             self.transmit(now, ready, Frames::All, out)?;
@@ -245,6 +293,7 @@ where
     fn apply(
         &mut self,
         load: impl Fn(&mut Loaded<S>, &mut D, &Snapshot) -> Result<Option<S>, D::Error>,
+        digests: impl Fn(&S, LogIndex) -> Option<Digests>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
         let MaybeMember::Member(raft) = &mut self.machine else {
@@ -257,6 +306,9 @@ where
         {
             match committed {
                 Committed::Command(command) => {
+                    if let Some(index) = self.comparison.index_before(command.id.index) {
+                        self.comparison.note_saved(digests(&self.state, index));
+                    }
                     let result = self.state.apply(&command);
                     match self.clients.take_committed(command.id) {
                         Some((client, true)) => {
@@ -271,6 +323,7 @@ where
                     }
                 }
                 Committed::Snapshot(descriptor) => {
+                    self.comparison.note_snapshot(descriptor.last.index);
                     let state = load(&mut self.loaded, &mut self.disk, &descriptor);
                     self.state = state.map_err(Failure::Disk)?.ok_or(Failure::Snapshot)?;
                     // The snapshot does not tell the outcomes of the commands that it covers.

@@ -10,6 +10,7 @@
 //!
 //! A snapshot replaces a log that is known to work, so it is first loaded as a check. Every
 //! received snapshot is checked, and the node's own if [`SnapshotState::needs_read_back`] says so.
+//! The check also fails if bytes stay unread, because a field would be lost with them.
 //!
 //! The type `Snapshot` is only a *descriptor*: last entry, size and checksum. A record *names* a
 //! snapshot by containing its descriptor. The *log window* is the part of the log that is in RAM.
@@ -27,8 +28,8 @@ use crate::{Disk, Failure, Notice, Output, Part, Place, Source, State, Stored};
 
 /// How full the log window is, in percent, when a snapshot is made.
 const FILLED_PERCENT: u8 = 50;
-/// Up to this size, every saved snapshot is read back.
-const SMALL_BYTES: u64 = 1 << 20;
+/// Up to this size, every saved snapshot is read back, and the members compare their states.
+pub(super) const SMALL_BYTES: u64 = 1 << 20;
 /// How many times the pause after a refused snapshot doubles: up to 128 election timeouts.
 const DOUBLINGS_MAX: u8 = 9;
 
@@ -51,8 +52,6 @@ pub(super) struct SnapshotState {
     lacks_room: bool,
     /// The next compaction does not wait for members that lack its entries.
     is_urgent: bool,
-    /// The latest problem, until the application polls it.
-    notice: Option<Notice>,
 }
 
 /// The step that must finish before another snapshot is saved or received.
@@ -110,8 +109,14 @@ impl SnapshotState {
         self.lacks_room = true;
     }
 
-    pub(super) const fn take_notice(&mut self) -> Option<Notice> {
-        self.notice.take()
+    /// Requests the log's first snapshot, unless one is under way.
+    pub(super) const fn request_first(&mut self) {
+        self.lacks_room |= self.step.is_none();
+    }
+
+    /// Whether the disk is saving or checking a snapshot in the background.
+    pub(super) const fn is_saving(&self) -> bool {
+        matches!(self.step, Some(Step::Saving | Step::ReadingBack(_)))
     }
 
     /// After a clock correction, ends the pause, which may count from a wrong time.
@@ -127,13 +132,17 @@ impl SnapshotState {
     }
 }
 
-/// Loads a snapshot, or returns `None` if it is missing or damaged. An empty snapshot is the
-/// default state.
+/// Loads a snapshot, or returns `None` if it is missing or damaged. `unread` gets the number of
+/// bytes that [`State::load`] has left.
+///
+/// A log without a snapshot builds on the default state. So does an empty snapshot that the state
+/// refuses, such as that of a witness.
 pub(crate) fn load<S: State, D: Disk<S> + ?Sized>(
     disk: &mut D,
     descriptor: &Snapshot,
+    unread: &mut u64,
 ) -> Result<Option<S>, D::Error> {
-    if descriptor.size == 0 {
+    if descriptor.size == 0 && descriptor.last.index == LogIndex::ZERO {
         return Ok(Some(S::default()));
     }
 
@@ -155,6 +164,10 @@ pub(crate) fn load<S: State, D: Disk<S> + ?Sized>(
 
     let mut source = Source::new(descriptor.size, &mut read);
     let state = S::load(&mut source);
+    if descriptor.size == 0 {
+        return Ok(Some(state.unwrap_or_default()));
+    }
+    *unread = source.left();
     // The checksum covers all bytes, including those that `load` did not read.
     source.skip_rest();
     let is_intact = offset == descriptor.size && low_half(checksum) == descriptor.checksum;
@@ -164,14 +177,15 @@ pub(crate) fn load<S: State, D: Disk<S> + ?Sized>(
     }
 }
 
-/// Whether a snapshot can be loaded. Not inlined, so that the loaded state takes stack space only
-/// during this call.
+/// Whether a snapshot can be loaded, with all its bytes. Not inlined, so that the loaded state
+/// takes stack space only during this call.
 #[inline(never)]
 pub(super) fn is_loadable<S: State, D: Disk<S> + ?Sized>(
     disk: &mut D,
     descriptor: &Snapshot,
 ) -> Result<bool, D::Error> {
-    Ok(load(disk, descriptor)?.is_some())
+    let mut unread = 0;
+    Ok(load(disk, descriptor, &mut unread)?.is_some() && unread == 0)
 }
 
 impl<S, D, C, B, W, const N: usize, const F: usize, P> Node<S, D, C, B, W, N, F, P>
@@ -227,10 +241,7 @@ where
 
         let result = self.save_snapshot();
         // The request lasts only if it has a snapshot in progress.
-        self.snapshots.is_urgent = matches!(
-            self.snapshots.step,
-            Some(Step::Saving | Step::ReadingBack(_))
-        );
+        self.snapshots.is_urgent = self.snapshots.is_saving();
         result
     }
 
@@ -446,6 +457,9 @@ where
             .is_some_and(|raft| raft.snapshot() == descriptor)
         {
             self.snapshots.step = Some(Step::AwaitingRecord);
+            // This snapshot meets any request for a compaction.
+            self.snapshots.lacks_room = false;
+            self.snapshots.is_urgent = false;
         } else {
             // The protocol has not adopted the snapshot, so its loaded state is not needed.
             self.loaded = Loaded::default();
@@ -457,8 +471,6 @@ where
     /// the next snapshot most likely has the same format and size.
     #[inline(never)]
     fn pause(&mut self, notice: Notice) {
-        #[cfg(feature = "std")]
-        node_io::log!(warn, "{notice}");
         let micros = self
             .retry_interval()
             .as_micros()
@@ -468,7 +480,7 @@ where
             .now()
             .saturating_add(Duration::from_micros(micros));
         self.snapshots.refusals = DOUBLINGS_MAX.min(self.snapshots.refusals + 1);
-        self.snapshots.notice = Some(notice);
+        self.report(notice);
     }
 
     /// Tells the protocol that a chunk is stored.

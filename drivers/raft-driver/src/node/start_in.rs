@@ -11,7 +11,8 @@ use quorum::NodeId;
 use raft_core::ConfigBuilder;
 use raft_core::error::RestoreError;
 
-use super::{Buffer, Forward, Loaded, Node, Origin, SnapshotState, snapshot, with_driver_settings};
+use super::{Buffer, Comparison, Forward, Loaded, Node, Origin, SnapshotState};
+use super::{partly_read, snapshot, with_driver_settings};
 use crate::admission::{Admission, Blanks, Founders, MaybeMember};
 use crate::clients::{Clients, Place};
 use crate::disk::low_half;
@@ -91,6 +92,8 @@ where
             forward: Forward::new(0),
             latest: Latest::default(),
             has_amnesia: false,
+            comparison: Comparison::new(S::VERSION),
+            notice: None,
         })
     }
 
@@ -104,6 +107,9 @@ where
         seed: u64,
         now: Instant,
     ) -> Result<(), Failure<D::Error>> {
+        if let Origin::Seeds { name: "", .. } = origin {
+            return Err(Failure::EmptyName);
+        }
         let timeout = settings.election_timeout_min();
         let config = with_driver_settings(settings, F)
             .build()
@@ -138,7 +144,7 @@ where
         }
 
         let machine = &mut self.machine;
-        if let Origin::Seeds(seeds) = origin
+        if let Origin::Seeds { seeds, .. } = origin
             && is_blank
             && cfg!(feature = "admission")
         {
@@ -154,9 +160,11 @@ where
                 // A node with stored records restarts from them, whatever its origin.
                 _ if !is_blank => {
                     let descriptor = recovered.snapshot();
-                    self.state = snapshot::load(&mut self.disk, &descriptor)
+                    let mut unread = 0;
+                    self.state = snapshot::load(&mut self.disk, &descriptor, &mut unread)
                         .map_err(Failure::Disk)?
                         .ok_or(Failure::Snapshot)?;
+                    self.notice = partly_read(unread);
                     let last = descriptor.last.index;
                     P::restore_into(
                         |raft| machine.insert(raft),
@@ -177,12 +185,13 @@ where
                 }
                 // The disk is empty, and the node may only restart. `Seeds` gets here only without
                 // the feature `admission`.
-                Origin::Before | Origin::Seeds(_) => Err(RestoreError::NoBeginning),
+                Origin::Before | Origin::Seeds { .. } => Err(RestoreError::NoBeginning),
             };
             started.map_err(Failure::Restore)?;
         }
 
-        let mut admission = Admission::new(id, seed, origin, &self.machine);
+        let mut admission = Admission::new(id, seed, origin.seeds(), &self.machine);
+        admission.set_name(origin.name());
         admission.resume_founding(&founders.0);
         self.admission = admission.with_election_timeout(timeout);
         self.forward = Forward::new(low_half(seed));

@@ -67,6 +67,11 @@ pub(super) struct Shared<S> {
     /// Whether [`Event::NotCurrent`] is due. That event is not queued in `events`, so that later
     /// events cannot displace it.
     pub(super) has_expired: Cell<bool>,
+    /// Whether a majority of the voters agrees on another state. The handles then hide
+    /// `is_current`.
+    pub(super) is_outvoted: Cell<bool>,
+    /// Whether the application has turned the comparing of states off.
+    pub(super) has_stopped_comparing: Cell<bool>,
     /// Whether all members run this version of the firmware, or a later one.
     pub(super) is_group_updated: Cell<bool>,
     /// During the trial of an update: the version to which the bootloader can revert.
@@ -108,6 +113,8 @@ impl<S: StateMachine> Shared<S> {
             has_stranded_member: Cell::new(false),
             is_current: Cell::new(false),
             has_expired: Cell::new(false),
+            is_outvoted: Cell::new(false),
+            has_stopped_comparing: Cell::new(false),
             is_group_updated: Cell::new(false),
             trial: Cell::new(Maybe::None),
             old_key: Cell::new(OldKey::Absent),

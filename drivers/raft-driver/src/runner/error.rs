@@ -40,6 +40,8 @@ pub enum CallError {
     /// The firmware [is on trial](super::Settings::on_trial), and a revert would not survive the
     /// call. It had no effect. Confirm the update first.
     OnTrial,
+    /// This node [is outvoted](super::Handle::is_outvoted), so it serves no read.
+    Outvoted,
 }
 
 impl fmt::Display for CallError {
@@ -52,6 +54,7 @@ impl fmt::Display for CallError {
             Self::NotAMember => "the node is not a member",
             Self::NoOtherVoter => "no other voter could take over; let another node join first",
             Self::OnTrial => "the firmware is on trial; confirm the update first",
+            Self::Outvoted => "the state differs from that of a majority; read at another node",
             Self::StateTooLarge => {
                 "the state does not fit SNAPSHOT, and the log is full; raise SNAPSHOT and WINDOW"
             }
@@ -79,8 +82,9 @@ pub enum Error<D, L> {
     /// copy, or two nodes have this id. The storage is marked, so every start returns this error
     /// until [`forget`](super::Runner::forget) is called.
     ///
-    /// A sole seed also gets this error if it was erased, has started a second group, and hears the
-    /// leader of the first. Add the other members to its seeds before you call `forget`.
+    /// A sole seed also gets this error if it was erased, has started a second group while the
+    /// first was silent, and now hears that group's leader. Add the other members to its seeds
+    /// before you call `forget`.
     RolledBack,
     /// The link has failed permanently, or does not fit the settings. [`links::Error::StartReused`]
     /// means that two running nodes have this id. Either of them may be the one that stops.
@@ -213,7 +217,7 @@ impl<D: fmt::Debug + fmt::Display, L: fmt::Debug> core::error::Error for Error<D
 pub enum Event {
     /// An event of the Raft node, such as a new leader.
     Raft(raft_core::Event),
-    /// The leader's snapshot was refused, so this node stays behind.
+    /// The leader's snapshot was refused, so this node stays behind, or the members' states differ.
     Notice(Notice),
     /// The state does not fit `SNAPSHOT`. Unless a command shrinks it before the log is full,
     /// commands then end in [`CallError::StateTooLarge`].
@@ -269,7 +273,7 @@ impl fmt::Display for Event {
             Self::Notice(Notice::SnapshotTooLarge { bytes }) => {
                 write!(f, "the leader's snapshot has {bytes} bytes; raise SNAPSHOT")
             }
-            Self::Notice(notice @ Notice::SnapshotDamaged) => notice.fmt(f),
+            Self::Notice(notice) => notice.fmt(f),
             Self::SnapshotTooLarge => f.write_str(
                 "the state does not fit SNAPSHOT; shrink it before the log is full, or raise \
                  SNAPSHOT",

@@ -81,7 +81,8 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     ///
     /// # Errors
     ///
-    /// [`CallError`]. Only after [`CallError::Unknown`] can the command have taken effect.
+    /// [`CallError`]. Only after [`CallError::Unknown`] can the command have taken effect. A node
+    /// that [is outvoted](Self::is_outvoted) returns that error in place of its answer.
     pub async fn execute(&self, command: &S::Command) -> Result<S::Answer, CallError> {
         let claim = self.claim_in_turn().await;
         let call = claim.call;
@@ -97,12 +98,15 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     ///
     /// # Errors
     ///
-    /// [`CallError::Stopped`].
+    /// [`CallError::Stopped`], [`CallError::Outvoted`].
     #[cfg(feature = "reads")]
     pub async fn read<R>(&self, look: impl FnOnce(&S) -> R) -> Result<R, CallError> {
         let claim = self.claim_in_turn().await;
         claim.call.kind.set(Kind::Read);
         self.outcome(claim.call).await?;
+        if self.is_outvoted() {
+            return Err(CallError::Outvoted);
+        }
         self.peek(look).ok_or(CallError::Stopped)
     }
 
@@ -178,6 +182,7 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     /// start and during an election. It becomes false within four election timeouts once the node
     /// does not hear its leader, is not heard, or falls behind; the leader repeats a lost notice
     /// after two more. On a leader that is cut off, it becomes false when that leader steps down.
+    /// It is also false while the node [is outvoted](Self::is_outvoted).
     /// [`wait_for`](Self::wait_for) looks again when it changes.
     ///
     /// A quiescent node sends and expects nothing, so for such a node `true` means that it was
@@ -186,7 +191,7 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     #[cfg(feature = "reads")]
     #[must_use]
     pub fn is_current(&self) -> bool {
-        self.shared.is_current.get()
+        self.shared.is_current.get() && !self.is_outvoted()
     }
 
     /// The role, term, leader and commit index, while the node runs and knows its group.

@@ -13,7 +13,7 @@
 
 use clocks::Instant;
 use quorum::NodeId;
-use raft_core::error::ChangeError;
+use raft_core::error::{ChangeError, ReconfigureError};
 use raft_core::{Change, GroupId, Identity, Incarnation, Standing};
 
 use super::CallError;
@@ -103,15 +103,16 @@ impl Request {
         timed_out
     }
 
-    /// Makes one attempt. If Raft refuses, the next attempt tries again.
+    /// Makes one attempt. If Raft refuses, the next attempt tries again. Returns whether the log
+    /// window lacks room for the change.
     pub(super) fn attempt<const MEMBERS: usize>(
         &mut self,
         raft: Option<&mut Raft<'_, MEMBERS>>,
         now: Instant,
         outbox: &mut Outbox<'_>,
-    ) {
+    ) -> bool {
         self.attempts = self.attempts.saturating_add(1);
-        let Some(raft) = raft else { return };
+        let Some(raft) = raft else { return false };
         if crate::QUIESCENCE && raft.is_quiet() {
             // The dead board may have been the leader, and a quiescent group would not elect
             // another.
@@ -123,32 +124,34 @@ impl Request {
             (Goal::Remove(node, Some(known)), Some(leader)) => {
                 let message = encode(raft.group(), Identity::new(node, known));
                 if leader == own {
-                    handle(raft, now, &message);
-                } else {
-                    let _ = outbox.push(leader, &message);
+                    return handle(raft, now, &message);
                 }
+                let _ = outbox.push(leader, &message);
             }
             (Goal::Transfer, _) if raft.transferring_to().is_none() => {
                 let _ = best_voter(raft, own).map(|to| raft.transfer(now, to));
             }
             (Goal::Remove(..) | Goal::Transfer, _) => {}
         }
+        false
     }
 }
 
-/// Acts on a message if it asks for a removal.
+/// Acts on a message if it asks for a removal. Returns whether the log window lacks room for it.
 #[inline(never)]
 pub(super) fn handle<const MEMBERS: usize>(
     raft: &mut Raft<'_, MEMBERS>,
     now: Instant,
     message: &[u8],
-) {
+) -> bool {
     if let Some((group, member)) = decode(message)
         && group == raft.group()
         && incarnation(raft, member.node) == Some(member.incarnation)
     {
-        let _ = raft.change(now, &[Change::Remove(member.node)]);
+        let result = raft.change(now, &[Change::Remove(member.node)]);
+        return matches!(result, Err(ChangeError::Refused(ReconfigureError::Full)));
     }
+    false
 }
 
 /// Refuses an admission that could grow the group beyond the `MEMBERS` of a voter whose capacity

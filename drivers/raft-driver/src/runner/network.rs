@@ -29,7 +29,7 @@ use super::staging::{Staged, Staging};
 use super::state::{StateRef, is_too_large};
 use super::versions::Versions;
 use super::{CallError, Error, Event, Handle, Settings, StateMachine, Storage};
-use super::{keys, membership};
+use super::{comparison, keys, membership};
 use crate::node::earlier;
 use crate::{Failure, Outcome, Output, Place, Why};
 
@@ -107,10 +107,15 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let is_due = |stage| stage == Stage::Queued || stage == Stage::Refused && is_retry_due;
         let outbox = &mut self.outbox;
 
+        if handle.shared.has_stopped_comparing.get() {
+            node.stop_comparing();
+        }
         if let Some((from, bytes)) = message {
             node.handle(now, from, bytes, &mut callback(handle, timer, outbox))?;
-            if let Some(raft) = node.raft_mut() {
-                membership::handle(raft, now, bytes);
+            if let Some(raft) = node.raft_mut()
+                && membership::handle(raft, now, bytes)
+            {
+                node.note_lack_of_room();
             }
         }
 
@@ -135,7 +140,9 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                     call.settle(Stage::Done, error);
                     handle.shared.wake_callers();
                 } else if is_due(stage) {
-                    request.attempt(node.raft_mut(), now, outbox);
+                    if request.attempt(node.raft_mut(), now, outbox) {
+                        node.note_lack_of_room();
+                    }
                     // No reply comes, so the attempt is repeated like a refused call.
                     call.stage.set(Stage::Refused);
                 }
@@ -186,7 +193,15 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         if !(may_revert && node.is_bootstrapping()) {
             node.keep_first_entry_from_learners();
         }
-        node.serve_without_frames(now, Staging::load, &mut callback(handle, timer, outbox))?;
+        node.serve_without_frames(
+            now,
+            Staging::load,
+            comparison::digests,
+            &mut callback(handle, timer, outbox),
+        )?;
+        let notice = node.poll_notice();
+        let leader = node.raft().and_then(|raft| raft.leader());
+        let is_leader_new = core::mem::replace(&mut self.leader, leader) != leader;
         if outbox.has_room_for_frame() {
             node.transmit_one(
                 now,
@@ -205,15 +220,15 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             self.retry_at.get_or_insert(at);
         }
         // Calls that were refused during an election need not wait out their pause.
-        let leader = node.raft().and_then(|raft| raft.leader());
-        if core::mem::replace(&mut self.leader, leader) != leader && leader.is_some() {
+        if is_leader_new && leader.is_some() {
             self.retry_at = self.retry_at.and(Some(now));
         }
 
         // Publish the node's status to the handles.
-        if let Some(notice) = node.poll_notice() {
+        if let Some(notice) = notice {
             handle.shared.report(Event::Notice(notice));
         }
+        comparison::publish(handle.shared, node.is_outvoted());
         // A follower learns of its removal from an event, and keeps the old configuration.
         let is_removed = leader.is_none()
             && !node.is_joining()
@@ -360,8 +375,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             if message.is_some_and(|message| self.compare_incarnations(link, message)) {
                 return Err(Error::Superseded);
             }
-            if let Some(message) = message {
-                self.handle_old_group(message, settings.seeds)?;
+            if let Some((_, message)) = message {
+                self.check_second_group(message, settings.seeds)?;
             }
             if let (Some(raft), Some(incoming)) = (self.node.raft(), message)
                 && let Err(reason) =
@@ -493,8 +508,8 @@ fn take<'a, S: StateMachine>(
         // After a skipped command, snapshots are refused whatever their size.
         Output::Overgrown => return,
         Output::Answer { client, outcome } => match outcome {
-            Outcome::Done(Some(answer)) => (client, done(Ok(answer))),
-            Outcome::Done(None) | Outcome::Unknown => (client, done(Err(CallError::Unknown))),
+            Outcome::Done(Some(answer)) if !shared.is_outvoted.get() => (client, done(Ok(answer))),
+            Outcome::Done(_) | Outcome::Unknown => (client, done(Err(CallError::Unknown))),
             Outcome::Not(Why::TooLarge { .. }) => (client, done(Err(CallError::TooLarge))),
             Outcome::Not(Why::Busy) if is_too_large(shared) => {
                 (client, done(Err(CallError::StateTooLarge)))

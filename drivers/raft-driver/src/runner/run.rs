@@ -418,6 +418,7 @@ impl<S: StateMachine> Drop for Running<'_, S> {
         shared.is_removed.set(false);
         shared.is_majority_lost.set(false);
         shared.has_stranded_member.set(false);
+        shared.is_outvoted.set(false);
         shared.expire();
         if S::VERSION > 0 {
             shared.is_group_updated.set(false);

@@ -7,7 +7,7 @@
 
 use core::convert::Infallible;
 
-use postcard::ser_flavors::{Size, Slice};
+use postcard::ser_flavors::{Flavor, Slice};
 use postcard::{BufferFull, SerializerError};
 use raft_core::Entry;
 use serde::Serialize;
@@ -15,11 +15,15 @@ use serde::de::DeserializeOwned;
 
 use super::calls::{Maybe, Shared};
 use super::staging::Bytes;
+use crate::disk::low_half;
 use crate::state::fnv1a;
 use crate::{Sink, Source, State};
 
 /// A replicated state, stored and sent in postcard's format. `heapless` collections work with that
 /// crate's feature `serde`.
+///
+/// Members [compare](super::Handle::is_outvoted) those bytes, so the same commands must give the
+/// same bytes. A hash map whose order depends on a random seed or on its capacity breaks that rule.
 ///
 /// # Firmware updates
 ///
@@ -32,7 +36,8 @@ use crate::{Sink, Source, State};
 ///
 /// Each node upgrades its own last snapshot, and applies the later commands again. So old commands
 /// must keep their effect: upgrading before or after one must give the same state. Let only new
-/// commands change a new field, or the members' states will differ.
+/// commands change a new field, or the members' states will differ. Members of different versions
+/// compare what `downgrade` gives, and report a difference.
 ///
 /// A node stores the default state with which it has begun. Until its first snapshot it upgrades
 /// that state, unless the new default has the same bytes. So a new `Default` changes only groups
@@ -115,8 +120,47 @@ pub(super) fn is_too_large<S: StateMachine>(shared: &Shared<S>) -> bool {
     let Ok(Maybe::Some(state)) = state.as_deref() else {
         return false;
     };
-    let bytes = postcard::serialize_with_flavor(&(S::VERSION, state), Size::default());
-    bytes.is_ok_and(|bytes: usize| bytes > shared.snapshot_bytes_max.get())
+    // A snapshot has one more byte, for the version.
+    measure(state).is_some_and(|measured| measured.bytes >= shared.snapshot_bytes_max.get())
+}
+
+/// The length and the hash of a value in postcard's format.
+pub(super) struct Measured {
+    bytes: usize,
+    hash: u64,
+}
+
+impl Measured {
+    pub(super) const fn checksum(&self) -> u32 {
+        low_half(self.hash)
+    }
+}
+
+impl Flavor for Measured {
+    type Output = Self;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
+
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+        self.bytes = self.bytes.saturating_add(bytes.len());
+        self.hash = fnv1a(Some(self.hash), bytes);
+        Ok(())
+    }
+
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
+        self.try_extend(&[byte])
+    }
+
+    fn finalize(self) -> Result<Self, Infallible> {
+        Ok(self)
+    }
+}
+
+/// Measures a value without a buffer. Returns `None` if postcard cannot encode it.
+#[inline(never)]
+pub(super) fn measure(value: &impl Serialize) -> Option<Measured> {
+    let hash = fnv1a(None, &[]);
+    postcard::serialize_with_flavor(value, Measured { bytes: 0, hash }).ok()
 }
 
 /// Decodes a snapshot, which is one byte for the version and then the state. An empty snapshot is
@@ -163,6 +207,7 @@ impl<S: StateMachine> Default for StateRef<'_, S> {
 impl<S: StateMachine> State for StateRef<'_, S> {
     /// `None` for the first command that could not be applied, and for all later ones.
     type Answer = Option<S::Answer>;
+    const VERSION: u8 = S::VERSION;
 
     fn apply(&mut self, entry: &Entry<'_>) -> Self::Answer {
         // Applying a command after a skipped one would make this replica diverge.
@@ -184,6 +229,8 @@ impl<S: StateMachine> State for StateRef<'_, S> {
     fn save(&self, _: &mut Sink<'_>) {}
 
     fn load(from: &mut Source<'_>) -> Option<Self> {
-        from.array().map(|[_version]| Self(None))
+        let [_version] = from.array()?;
+        from.skip_rest();
+        Some(Self(None))
     }
 }

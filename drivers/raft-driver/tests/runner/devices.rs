@@ -15,10 +15,13 @@ use links::can::{self, Can};
 use links::embassy_net::udp::{PacketMetadata, UdpSocket};
 use links::transports::airtime::Modulation;
 use links::transports::airtime::SpreadingFactor::{Sf7, Sf9, Sf12};
+use links::transports::duty_cycle::DutyCycle;
 use links::udp::{embassy, host};
-use links::{Addressed, Duration, EmbassyTimer, Error, Link, Timer, TokioTimer};
+use links::{Addressed, Duration, EmbassyTimer, Error, Instant, Link, Timer, TokioTimer};
 use raft_driver::node_io::Folder;
-use raft_driver::runner::{self, AsyncFlash, Event, Handle, InDirectory, Resources, Settings};
+use raft_driver::runner::{
+    self, AsyncFlash, Event, Handle, InDirectory, Preset, Resources, Settings,
+};
 
 use super::hardware::id;
 use super::sim::{KEY, SEEDS, Tally, until};
@@ -43,6 +46,15 @@ fn spawn(
         let raft = raft.election_timeout(timeout, timeout.saturating_mul(2));
         raft.heartbeat_interval(timeout.saturating_div(5))
     });
+    spawn_with(executor, settings, link, uptime)
+}
+
+fn spawn_with(
+    executor: &mut Executor,
+    settings: Settings<'static>,
+    link: impl Link + 'static,
+    uptime: Duration,
+) -> Node {
     let flash = AsyncFlash(Chip::<1, 4, 4096>::new(Kind::Plain, 2), 0..8192);
     let (node, mut runner) = runner::new(settings, flash, link, EmbassyTimer, leak(Memory::new()));
     executor.spawn(async move {
@@ -178,15 +190,35 @@ struct Air {
     modulation: Modulation,
     /// Each chip, and how many of its frames have ended.
     chips: Vec<(lora_chip::Chip, usize)>,
+    /// What each board starts with.
+    duty_cycle: DutyCycle,
 }
 
 impl Air {
-    fn spawn(&mut self, executor: &mut Executor, timeout: Duration) -> Node {
+    fn new(modulation: Modulation, duty_cycle: DutyCycle) -> Self {
+        Air {
+            modulation,
+            chips: Vec::new(),
+            duty_cycle,
+        }
+    }
+
+    /// The link of the next board.
+    fn link(&mut self) -> impl Link + use<> {
         let board = self.chips.len();
-        let (lora, chip) = lora_chip::start(id(board), self.modulation, 10);
+        let (lora, chip) = lora_chip::start(id(board), self.modulation, self.duty_cycle.clone());
         self.chips.push((chip, 0));
-        let link = Addressed::<_, 255>::new(lora, id(board)).unwrap();
-        spawn(executor, board, link, timeout, Duration::MAX)
+        Addressed::<_, 255>::new(lora, id(board)).unwrap()
+    }
+
+    fn spawn(&mut self, executor: &mut Executor, timeout: Duration) -> Node {
+        spawn(
+            executor,
+            self.chips.len(),
+            self.link(),
+            timeout,
+            Duration::MAX,
+        )
     }
 
     fn step(&mut self, executor: &mut Executor) {
@@ -228,8 +260,7 @@ fn board_that_waits_on_lora_keeps_to_one_percent_and_then_joins() {
     for (factor, is_tuned) in [(Sf7, true), (Sf9, true), (Sf12, true), (Sf9, false)] {
         HISTORY.take();
         let (mut executor, modulation) = (Executor::new(), Modulation::usual(factor));
-        let chips = Vec::new();
-        let mut air = Air { modulation, chips };
+        let mut air = Air::new(modulation, DutyCycle::per_mille(10).after_silent_hour());
         let tuned = modulation.airtime(64).saturating_mul(100);
         let node = air.spawn(&mut executor, if is_tuned { tuned } else { TIMEOUT });
         let was_held_back = Rc::new(Cell::new(false));
@@ -255,5 +286,27 @@ fn board_that_waits_on_lora_keeps_to_one_percent_and_then_joins() {
             step_until(500_000, || air.step(&mut executor), is_over);
             assert!(air.busiest_hour() <= HOUR.saturating_div(100));
         }
+    }
+}
+
+/// With `--nocapture`, it prints the times that docs/hardware.md gives.
+#[slow]
+#[test]
+fn group_on_lora_forms_although_its_boards_start_without_airtime() {
+    let cold = DutyCycle::per_mille(10);
+    for duty_cycle in [cold.clone().after_silent_hour(), cold] {
+        let is_cold = duty_cycle.is_accruing(Instant::ZERO);
+        let (mut executor, modulation) = (Executor::new(), Modulation::usual(Sf7));
+        let mut air = Air::new(modulation, duty_cycle);
+        let nodes = [0, 1, 2].map(|board| {
+            let settings = Settings::new(id(board), &SEEDS, &KEY, board as u64);
+            let settings = settings.preset(Preset::lora(modulation.airtime(64), 3));
+            spawn_with(&mut executor, settings, air.link(), Duration::MAX)
+        });
+        let is_formed = || nodes.iter().all(Handle::is_voter);
+        step_until(500_000, || air.step(&mut executor), is_formed);
+        let seconds = EmbassyTimer.now().as_micros() / 1_000_000;
+        println!("without airtime at the start: {is_cold}; all vote after {seconds} s");
+        assert!(air.busiest_hour() <= HOUR.saturating_div(100));
     }
 }

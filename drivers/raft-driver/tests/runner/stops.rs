@@ -70,6 +70,19 @@ fn removed_board_knows_it_and_misses_no_majority() {
 }
 
 #[test]
+fn erased_sole_seed_rejoins_the_group_that_it_hears() {
+    let mut sim = Sim::new(1);
+    sim.seeds = &SEEDS[..1];
+    let nodes = sim.start_all::<Old>();
+    sim.wait_until(&nodes, Handle::is_voter);
+    sim.commit(nodes[1], 1);
+    sim.erase(0);
+    let erased = sim.start::<Old>(0);
+    sim.commit(erased, 1);
+    sim.wait_until(&[erased], Handle::is_voter);
+}
+
+#[test]
 fn erased_sole_seed_stops_when_it_hears_the_leader_of_its_first_group() {
     let mut sim = Sim::new(1);
     sim.seeds = &SEEDS[..1];

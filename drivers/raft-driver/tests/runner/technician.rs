@@ -1,6 +1,7 @@
 //! The runner under [`harness::technician`]. `states.rs` and `Tally` check every applied command,
-//! answer and read. One more invariant is checked here: a board that calls its state current lacks
-//! no command that was acknowledged [`STALE_MICROS_MAX`] ago.
+//! answer and read. Two more invariants are checked here. A board that calls its state current
+//! lacks no command that was acknowledged [`STALE_MICROS_MAX`] ago, and no board reports a
+//! difference.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -8,8 +9,8 @@ use std::rc::Rc;
 use harness::technician::{
     Board, Firmware, Reached, SOCKETS, Site, Stop, assert_thorough, service,
 };
-use raft_driver::runner::{Error, Settings};
-use raft_driver::{Duration, Failure};
+use raft_driver::runner::{Error, Event, Settings};
+use raft_driver::{Duration, Failure, Notice};
 
 use super::hardware::id;
 use super::sim::{FIVE_SEEDS, PAGES, Sim, each_seed, until};
@@ -56,6 +57,16 @@ impl Group {
                     acknowledged.update(|count| count + u32::from(is_done));
                 };
                 until(ether.sleep(10_000_000), calls).await;
+            }
+        });
+        self.sim.spawn(socket, async move {
+            loop {
+                let event = node.next_any_event().await;
+                let is_alarm = matches!(
+                    event,
+                    Event::Notice(Notice::Diverged { .. } | Notice::Outvoted { .. })
+                );
+                assert!(!is_alarm, "board {socket} is healthy: {event}");
             }
         });
         self.views[socket] = Some(Box::new(move || View {

@@ -17,6 +17,7 @@ use tempfile::TempDir;
 use self::Release::{Previous, Today};
 use self::firmware::{Board, FLASH_BYTES, Input, Message, Report, WINDOW_BYTES};
 use super::{orders, variable};
+use crate::world::seeded as origin;
 
 const STEP_MICROS: u64 = 10_000;
 /// A group that needs more than a simulated minute for one goal is stuck.
@@ -218,6 +219,10 @@ fn upgrade(firmware: Firmware, [first, second, last]: [usize; 3]) {
     group.replace(last, Previous, BEYOND_WINDOW);
     assert_eq!(group.leader(), Today);
     group.replace(last, Today, 0);
+    // The update is rolled back, and each board starts from what today's code has stored.
+    for index in [first, second, last] {
+        group.replace(index, Previous, 0);
+    }
     group.check_history();
 }
 

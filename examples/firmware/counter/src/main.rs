@@ -41,8 +41,9 @@ fn main() -> ! {
     let (mut line, mut receiver) = (Line::start(), Receiver::<300>::new());
     let disk = Flash::<_, _, 4>::new(flash::Flash::start().unwrap(), RECORD.take());
     let memory = (&mut WINDOW.take()[..], Default::default());
-    let (me, seeds) = (Config::builder(NodeId::new(1)), [NodeId::new(1)]); // all members
-    let node = Node::start(me, Origin::Seeds(&seeds), disk, memory, 7, line.now()); // 7: noise
+    let (name, seeds) = ("site 1", &[NodeId::new(1)]); // this installation, and all its members
+    let (me, origin) = (Config::builder(seeds[0]), Origin::Seeds { name, seeds });
+    let node = Node::start(me, origin, disk, memory, 7, line.now()); // 7: noise
     let mut node: Node<Sum, _> = node.unwrap();
     loop {
         while let Some(byte) = line.read() {
@@ -52,10 +53,12 @@ fn main() -> ! {
                 handled.unwrap();
             }
         }
-        node.execute(line.now(), b"+", &mut |it| tell(&mut line, it));
+        // The answers of a board that differs from a majority would be wrong.
+        if !node.is_outvoted() {
+            node.execute(line.now(), b"+", &mut |it| tell(&mut line, it));
+        }
         let served = node.serve(line.now(), &mut |it| tell(&mut line, it));
         served.unwrap();
-        let wake = node.poll_timeout().unwrap_or_default();
-        line.sleep_until(wake);
+        line.sleep_until(node.poll_timeout().unwrap_or_default());
     }
 }

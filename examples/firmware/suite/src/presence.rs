@@ -16,7 +16,7 @@ const TENTH: Duration = Duration::from_millis(100);
 /// Who did not notice what.
 pub(crate) fn run() -> Result<(), &'static str> {
     let mut now = Instant::ZERO;
-    let mut devices = [0, 1, 2].map(|me| Device::new(now, me, [], Config::default(), me.into()));
+    let mut devices = [0, 1, 2].map(|me| Device::new(now, me, [], Config::new(0), me.into()));
     for device in devices.iter_mut().skip(1) {
         device.join(now, 0).map_err(|_| "there is no room")?;
     }

@@ -34,7 +34,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let disk = Threaded::new(Files::open(&me.path)?, move || ring.notify_one());
     let memory = (vec![0; 1 << 20], std::array::from_fn(|_| Place::default()));
     let seeds: Vec<_> = me.members.iter().copied().map(NodeId::new).collect();
-    let (settings, origin) = (Config::builder(id), Origin::Seeds(&seeds));
+    // Each installation that shares a network with another needs a name of its own.
+    let (name, seeds) = ("lines", &seeds);
+    let (settings, origin) = (Config::builder(id), Origin::Seeds { name, seeds });
     let noise = RandomState::new().hash_one(me.id);
     let mut node = Member::start(settings, origin, disk, memory, noise, now())?;
 
@@ -64,6 +66,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 }
             }
             line = lines.next_line(), if is_typing => match line? {
+                Some(line) if node.is_outvoted() => eprintln!("{line}: use another node"),
                 Some(line) => node.execute(now(), line, &mut out),
                 None => is_typing = false,
             },
@@ -71,5 +74,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
             () = time::sleep(wake.map_or(Duration::from_secs(60), Duration::from)) => {}
         }
         node.serve(now(), &mut out)?;
+        if let Some(notice) = node.poll_notice() {
+            eprintln!("{notice}");
+        }
     }
 }

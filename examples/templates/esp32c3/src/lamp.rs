@@ -39,6 +39,10 @@ pub async fn run(
 async fn switch(lamp: Handle<'_, Lamp>, mut button: impl Wait, timeout: Duration) -> Infallible {
     loop {
         board::click(&mut button).await;
+        if lamp.is_outvoted() {
+            warn!("this board's state differs from the others'; erase its journal");
+            continue;
+        }
         let command = lamp.peek(Lamp::press).unwrap_or(Command::SwitchOn);
         match with_timeout(timeout, lamp.execute(&command)).await {
             Ok(Ok(())) => {}

@@ -27,6 +27,10 @@ pub async fn read_button(node: Node, board: u8, mut button: ExtiInput<'static, A
             updates::clear_failure(node).await;
             continue;
         }
+        if node.is_outvoted() {
+            warn!("this board's state differs from the others'; update it, or erase its journal");
+            continue;
+        }
         match with_timeout(CALL_TIMEOUT, node.execute(&Command::press(node, board))).await {
             Ok(Ok(presses)) => info!("press {} is acknowledged", presses),
             Ok(Err(error)) => warn!("{}", Display2Format(&error)),

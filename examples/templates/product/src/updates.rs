@@ -116,11 +116,15 @@ pub async fn take_turns(
     let mut logged = Reason::NothingToDo;
     loop {
         let next = |state: &State| {
+            // An outvoted board is not current. It takes part, because the update may be the cure.
+            if !node.is_current() && !node.is_outvoted() {
+                return None;
+            }
             let voters: Vec<u8, MEMBERS_MAX> = node.voters()?.map(|id| id.value() as u8).collect();
             let step = updater.next(&state.turns, &voters, Instant::now().as_millis());
             (step != Step::Wait(logged)).then_some(step)
         };
-        match node.wait_for_current(next).await {
+        match node.wait_for(next).await {
             Step::Wait(reason) => {
                 log(reason);
                 logged = reason;
@@ -163,6 +167,7 @@ async fn reset() -> ! {
 pub async fn clear_failure(node: Node) {
     match node.peek(|state| state.turns.clear_command()).flatten() {
         Some(command) if execute(node, command).await => info!("the failure is cleared"),
+        Some(_) if node.is_outvoted() => warn!("this board is outvoted, and learns no outcome"),
         Some(_) => warn!("the group does not answer; try again"),
         None => info!("this board knows of no failed update"),
     }

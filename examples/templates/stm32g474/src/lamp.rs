@@ -63,6 +63,10 @@ pub async fn run(
 async fn switch(lamp: Handle<'_, Lamp>, mut button: impl Wait, timeout: Duration) -> Infallible {
     loop {
         board::click(&mut button).await;
+        if lamp.is_outvoted() {
+            warn!("this board's state differs from the others'; erase its journal");
+            continue;
+        }
         let command = match lamp.peek(|lamp| lamp.is_on) {
             Some(true) => Command::SwitchOff,
             Some(false) | None => Command::SwitchOn,

@@ -80,7 +80,7 @@ pub(super) fn tell(len: u16, seed: u64) -> Result<()> {
             Instant::ZERO,
             me,
             [],
-            Config::default(),
+            Config::new(0),
             seed << 16 | u64::from(me),
         ),
         failures: Vec::new(),

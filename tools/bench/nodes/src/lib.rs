@@ -122,7 +122,13 @@ impl Nodes {
         let ids: Vec<_> = (1..=MEMBERS as u64).map(NodeId::new).collect();
         let start = |id: &NodeId| {
             let places = (0..PLACES).map(|_| Place::default()).collect();
-            let (seeds, memory) = (Origin::Seeds(&ids), (vec![0; window_bytes], places));
+            let (seeds, memory) = (
+                Origin::Seeds {
+                    name: "bench",
+                    seeds: &ids,
+                },
+                (vec![0; window_bytes], places),
+            );
             let (config, disk) = (Config::builder(*id), Memory::default());
             Node::start(config, seeds, disk, memory, id.value(), now).expect("sound settings")
         };

@@ -62,7 +62,7 @@ impl Node for Ours {
 
 impl Contender for Ours {
     fn new(me: u32) -> Self {
-        let swim = Swim::new(Instant::ZERO, me, [], Config::default(), me.into());
+        let swim = Swim::new(Instant::ZERO, me, [], Config::new(0), me.into());
         Ours {
             swim: Box::new(swim),
             dead: Vec::new(),

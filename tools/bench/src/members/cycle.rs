@@ -25,7 +25,7 @@ impl Ours {
     fn new(load: Load) -> Self {
         let start = Instant::ZERO;
         let count = u32::try_from(load.members).expect("few members");
-        let member = |me: u32| Swim::new(start, me, [], Config::default(), me.into());
+        let member = |me: u32| Swim::new(start, me, [], Config::new(0), me.into());
         let mut group = Ours {
             members: (0..count).map(member).collect(),
             order: (0..load.members).collect(),

@@ -9,7 +9,7 @@ use quorum::NodeId;
 use raft_core::error::{ChangeError, HandleError, ReconfigureError};
 use raft_core::{Change, Config, ConfigBuilder, GroupId, LogIndex, Raft, wire};
 use raft_driver::protocol::{Protocol, Start};
-use raft_driver::{Failure, Node, Origin, Outcome, Output, Place};
+use raft_driver::{Failure, Node, Notice, Origin, Outcome, Output, Place};
 use serde::{Deserialize, Serialize};
 
 use super::bare::Bare;
@@ -22,11 +22,13 @@ pub(super) const SEEDS: usize = 3;
 /// So short that snapshots are made often.
 pub(super) const WINDOW_BYTES: usize = 2048;
 
-/// A plan is the set of members with a bare loop. These two bits name no member. With the first,
+/// A plan is the set of members with a bare loop. These three bits name no member. With the first,
 /// the run has a [`Hazard`], so the operator replaces no disk.
 pub(super) const HAS_HAZARD: usize = 63;
 /// The first member is the only seed.
 pub(super) const HAS_ONE_SEED: usize = 62;
+/// The cluster is another installation, with another name.
+const IS_NEIGHBOUR: usize = 61;
 
 /// A request of a client or an operator.
 #[doc(alias = "Request")]
@@ -53,6 +55,8 @@ pub enum Fact {
     Answered(u32, Outcome<u32>),
     /// A member has stopped, or does not start, and its disk has not failed.
     Stopped(String),
+    /// A member has reported that its state differs from another's.
+    Diverged(String),
 }
 
 pub(super) type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
@@ -134,7 +138,10 @@ impl<S: Asked, P: Drivable> Loop<S, P> {
         let is_alone =
             seat.fault == "founds-alone" && seat.me == 0 || seat.plan.contains(HAS_ONE_SEED);
         let seeds = [0, 1, 2].map(name);
-        let origin = Origin::Seeds(if is_alone { &seeds[..1] } else { &seeds });
+        let origin = Origin::Seeds {
+            name: ["house", "next door"][usize::from(seat.plan.contains(IS_NEIGHBOUR))],
+            seeds: if is_alone { &seeds[..1] } else { &seeds },
+        };
         let memory = (vec![0; WINDOW_BYTES], Default::default());
         let node = Node::start(settings(seat.me), origin, disk, memory, seat.seed, seat.now)?;
         Ok(Some(Loop::Driver(Box::new(node))))
@@ -266,6 +273,10 @@ impl<S: Asked, P: Drivable> Process for Driven<S, P> {
         (members, Members(plan))
     }
 
+    fn foreign_plan(plan: &Members) -> Members {
+        Members(plan.0 | 1 << IS_NEIGHBOUR)
+    }
+
     fn response(hazard: Hazard) -> Option<Response> {
         Some(match hazard {
             Hazard::WipedDisk => Response::CallersDuty(
@@ -284,18 +295,16 @@ impl<S: Asked, P: Drivable> Process for Driven<S, P> {
                 "Run one process per node id, and never copy its storage. `Files` refuses a \
                  second process in one directory.",
             ),
-            Hazard::ForeignCluster => Response::CallersDuty(
-                "An empty node with seeds joins the first cluster that answers. Keep other \
-                 clusters off its transport, or name its cluster with `Origin::Join`.",
-            ),
             Hazard::Overload => Response::CallersDuty(
                 "Keep the load within the client slots and the log window. Beyond that, commands \
                  at a follower end in `Unknown`, and a member that lags may never catch up.",
             ),
             Hazard::DamagedRecord => Response::Stops,
-            Hazard::HungDisk | Hazard::ClockJump | Hazard::SlowMember | Hazard::Slowdown => {
-                Response::Survives
-            }
+            Hazard::ForeignCluster
+            | Hazard::HungDisk
+            | Hazard::ClockJump
+            | Hazard::SlowMember
+            | Hazard::Slowdown => Response::Survives,
             _ => return None,
         })
     }
@@ -349,6 +358,12 @@ impl<S: Asked, P: Drivable> Process for Driven<S, P> {
                 }
                 let news = runs.state().news.take().into_iter();
                 news.for_each(|fact| out.tell(fact));
+                if let Loop::Driver(node) = runs
+                    && let Some(notice @ (Notice::Diverged { .. } | Notice::Outvoted { .. })) =
+                        node.poll_notice()
+                {
+                    out.tell(Fact::Diverged(notice.to_string()));
+                }
             }
             (None, None) => {}
         }
@@ -377,7 +392,7 @@ impl<S: Asked, P: Drivable> Process for Driven<S, P> {
 
     fn words(packet: &[u8]) -> String {
         let mut kind_names =
-            "blank member newcomer command taken blank-too acknowledged command".split(' ');
+            "blank member newcomer comparison taken blank-too acknowledged command".split(' ');
         let kind_name = packet
             .first()
             .and_then(|kind| kind_names.nth((*kind).into()));

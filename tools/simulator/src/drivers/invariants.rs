@@ -148,6 +148,11 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
                 "members that applied the same commands gave the same answers and have the same state",
                 scribbles,
             ),
+            law(
+                "no-alarm",
+                "no member finds that its state differs from another's",
+                Fault::Bends("scribbles", scribble),
+            ),
             // A forged notice or acknowledgement can break it, so it is not a member's own.
             law(
                 "true-amnesia",
@@ -219,6 +224,9 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
                     "comes-back"
                 };
                 court.must(law, false, || format!("member {me}: {why}"));
+            }
+            Event::Told(me, Fact::Diverged(notice)) => {
+                court.must("no-alarm", false, || format!("member {me}: {notice}"));
             }
             Event::Crashed(me) => self.unanswered.retain(|_, member| member != me),
             Event::Served(me) => {

@@ -28,6 +28,7 @@ pub(super) struct Witnessed<S> {
 
 impl<S: Asked> State for Witnessed<S> {
     type Answer = u32;
+    const VERSION: u8 = S::VERSION;
 
     fn apply(&mut self, command: &Entry<'_>) -> u32 {
         let payload = command.payload.get(4..).unwrap_or_default();

@@ -17,6 +17,7 @@ use crate::bytes::Bytes;
 const NODES: usize = 4;
 /// The last node is not a seed, and joins later.
 const SEEDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
+const INSTALLATION: &str = "fuzz";
 const OPERATIONS_MAX: usize = 300;
 const MESSAGES_MAX: usize = 64;
 /// More deliveries than the messages in flight can cause while the clock is stopped.
@@ -226,7 +227,11 @@ fn start(place: usize, disk: Memory, now: Instant) -> Machine {
         .election_timeout(Duration::from_millis(200), Duration::from_millis(400))
         .heartbeat_interval(Duration::from_millis(40));
     let memory = (vec![0; 2048], Default::default());
-    let node = Node::start(settings, Origin::Seeds(&SEEDS), disk, memory, 7, now);
+    let origin = Origin::Seeds {
+        name: INSTALLATION,
+        seeds: &SEEDS,
+    };
+    let node = Node::start(settings, origin, disk, memory, 7, now);
     node.expect("what it has stored itself")
 }
 
@@ -374,6 +379,8 @@ impl World {
                 put(bytes.number(group), 8);
                 put(bytes.number(0), 4);
                 put(bytes.number(2), 8);
+                // The default checksum is also the hash of the name.
+                put(Digest::checksum(None, INSTALLATION.as_bytes()), 4);
             }
             2 => {
                 put(bytes.number(group), 8);
@@ -381,9 +388,9 @@ impl World {
                 put(bytes.number(0), 4);
             }
             3 => {
-                put(bytes.number(term.into()), 4);
-                put(bytes.number(0), 4);
-                put(bytes.number(0), 4);
+                put(bytes.number(1), 1);
+                put(bytes.number(group), 8);
+                put(bytes.number(last), 8);
             }
             4 => {
                 put(bytes.number(0), 4);

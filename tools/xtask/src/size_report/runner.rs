@@ -36,9 +36,9 @@ serde.workspace = true
 
 /// The most flash that the first runner may take. `--write` refuses more, so growth is a decision.
 /// It has a margin of about 2 %, so that a small fix does not have to save bytes elsewhere.
-const BUDGET_BYTES: u64 = 118_700;
+const BUDGET_BYTES: u64 = 123_000;
 /// The most that the first program of raft-c may add to that runner.
-const C_BUDGET_BYTES: u64 = 3_072;
+const C_BUDGET_BYTES: u64 = 3_456;
 
 /// The name of each row, and what its program does. The others are compared with the first.
 const PROGRAMS: [(&str, &str); 4] = [
@@ -64,8 +64,8 @@ const C_PROGRAMS: [(&str, &str); 2] = [
     ),
     (
         "`raft-c` with all its functions and error texts",
-        "preset cancel status next_any_event confirm_update retire_old_key forget deinit \
-         strerror event_text",
+        "preset cancel status next_any_event confirm_update stop_comparing retire_old_key \
+         forget deinit strerror event_text",
     ),
 ];
 /// The negative control: a future with another panic.

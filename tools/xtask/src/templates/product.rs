@@ -10,7 +10,7 @@ use super::{PRODUCT, emulator};
 use crate::tools::{self, Context};
 
 /// The name, the release and the edit of each faulty image.
-const BAD_IMAGES: [(&str, u32, [&str; 3]); 4] = [
+const BAD_IMAGES: [(&str, u32, [&str; 3]); 5] = [
     (
         "hanging",
         2,
@@ -28,6 +28,15 @@ const BAD_IMAGES: [(&str, u32, [&str; 3]); 4] = [
     ("no-downgrade", 4, ["src/state.rs", "Some((0,", "Some((1,"]),
     // The state fits until it records the board of a press.
     ("outgrown", 3, ["src/main.rs", "2048, 512,", "2048, 7,"]),
+    (
+        "forgetful",
+        2,
+        [
+            "src/state.rs",
+            "self.last_board = Some(board);",
+            "self.last_board = None;",
+        ],
+    ),
 ];
 
 const TURNS: &str = "logic/src/turns.rs";
@@ -142,6 +151,7 @@ pub(super) fn check(context: &Context) -> Result<()> {
     ];
     let images = copy::images(&copy, "product", (&builds, BAD_IMAGES), |folder| {
         copy.run(&builds.join("\n"))?;
+        copy.run("cargo stage release-4.elf --out release-4.bin")?;
         for (name, release, edit) in BAD_IMAGES {
             let commands = format!(
                 "RELEASE={release} cargo build --release --bin lamp

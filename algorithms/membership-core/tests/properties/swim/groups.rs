@@ -90,7 +90,7 @@ fn halves_of_a_group_find_each_other_after_a_partition() {
 fn notes_reach_everybody_and_newcomers() {
     let now = Instant::ZERO;
     let mut members =
-        [1, 2, 3].map(|me| Swim::<u8, 4, u32>::new(now, me, 10, Config::default(), me.into()));
+        [1, 2, 3].map(|me| Swim::<u8, 4, u32>::new(now, me, 10, Config::new(0), me.into()));
     members[1].join(now, 1).unwrap();
     carry(&mut members, now);
     members[0].publish(11);
@@ -144,4 +144,33 @@ fn announcements_are_spread_evenly_over_the_members() {
         }
     }
     assert!(told.iter().all(|it| (240..360).contains(it)), "{told:?}");
+}
+
+#[test]
+fn device_that_moves_to_another_group_does_not_merge_the_two() {
+    // Devices 0 to 4 are group 0, and devices 5 to 9 are group 1.
+    let start = |now, me: u16, group: u16| {
+        let seed = u64::from(me + 10 * group);
+        let mut device = Swim::<u16, 16>::new(now, me, [], Config::new(group), seed);
+        let _ = device.join(now, 5 * group);
+        device
+    };
+    let mut devices = Vec::from_iter((0..10).map(|me| start(Instant::ZERO, me, me / 5)));
+    for tenth in 0..3_000 {
+        let now = Instant::from_micros(tenth * 100_000);
+        let has_power = |device| device != 4 || !(300..1_500).contains(&tenth);
+        if tenth == 1_500 {
+            devices[4] = start(now, 4, 1);
+        }
+        for me in (0..10).filter(|me| has_power(*me)) {
+            devices[me].handle_timeout(now);
+            while let Some((to, frame)) = devices[me].poll_transmit(&mut [0; 128]) {
+                if has_power(to.into()) {
+                    let _ = devices[usize::from(to)].handle_frame(now, frame);
+                }
+            }
+        }
+    }
+    let others = Vec::from_iter(devices.iter().map(|device| device.members().count()));
+    assert_eq!(others, [3, 3, 3, 3, 5, 5, 5, 5, 5, 5]);
 }

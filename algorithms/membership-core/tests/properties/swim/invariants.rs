@@ -30,7 +30,7 @@ proptest! {
     /// nothing, and output is finite.
     #[test]
     fn no_panic_from_input(calls in prop::collection::vec(call(), 0..80), seed: u64) {
-        let mut swim = Small::new(Instant::ZERO, 1, [], Config::default(), seed);
+        let mut swim = Small::new(Instant::ZERO, 1, [], Config::new(0), seed);
         let mut buffer = [0; 90];
         for (kind, now, byte, mut bytes) in calls {
             let now = Instant::from_micros(now);
@@ -62,8 +62,8 @@ proptest! {
 #[test]
 fn no_change_on_error() {
     let now = Instant::ZERO;
-    let mut swim = Swim::<u8, 1>::new(now, 1, [], Config::default(), 1);
-    let mut other = Small::new(now, 2, [], Config::default(), 1);
+    let mut swim = Swim::<u8, 1>::new(now, 1, [], Config::new(0), 1);
+    let mut other = Small::new(now, 2, [], Config::new(0), 1);
     other.join(now, 1).unwrap();
     let mut buffer = [0; 64];
     let frame = other.poll_transmit(&mut buffer).unwrap().1.to_vec();
@@ -101,7 +101,7 @@ fn no_spin() {
         for now in [0, 1, 1_000_000, u64::MAX - 1, u64::MAX].map(Instant::from_micros) {
             let config = Config {
                 interval,
-                ..Config::default()
+                ..Config::new(0)
             };
             let mut swim = Small::new(now, 1, [], config, 1);
             swim.join(now, 2).unwrap();
@@ -220,7 +220,7 @@ fn frames_are_as_documented() {
         .collect();
     let config = Config {
         group: 7,
-        ..Config::default()
+        ..Config::new(0)
     };
     let mut swim = Swim::<u16, 4>::new(Instant::ZERO, 2, [], config, 1);
     swim.join(Instant::ZERO, 1).unwrap();

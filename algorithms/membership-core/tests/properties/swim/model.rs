@@ -56,7 +56,7 @@ proptest! {
     #[test]
     fn rumours_are_believed_as_the_papers_say(rumours in prop::collection::vec((3..9u8, said()), 0..60)) {
         let now = Instant::ZERO;
-        let mut swim = Swim::<u8, 16>::new(now, 1, [], Config::default(), 1);
+        let mut swim = Swim::<u8, 16>::new(now, 1, [], Config::new(0), 1);
         let mut model = BTreeMap::new();
         for (name, said) in rumours {
             // An ack from member 2, with one gossip record.

@@ -122,7 +122,7 @@ fn gossip_about_a_failure_ends() {
 #[test]
 fn note_of_a_member_that_started_again_is_believed() {
     let now = Instant::ZERO;
-    let start = |me: u8, note| Swim::<u8, 4, u32>::new(now, me, note, Config::default(), me.into());
+    let start = |me: u8, note| Swim::<u8, 4, u32>::new(now, me, note, Config::new(0), me.into());
     let mut members = [start(1, 10), start(2, 20)];
     members[1].join(now, 1).unwrap();
     super::groups::carry(&mut members, now);

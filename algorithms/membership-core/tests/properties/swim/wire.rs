@@ -42,7 +42,7 @@ fn events(member: &mut Member) -> Vec<Event<u16>> {
 fn member() -> Member {
     let config = Config {
         group: 0x0102,
-        ..Config::default()
+        ..Config::new(0)
     };
     let mut member = Member::new(NOW, 1, 0xa1, config, 1);
     receive(
@@ -152,7 +152,7 @@ fn table_without_room_for_a_record_names_the_next_member() {
 
     let config = Config {
         group: 0x0102,
-        ..Config::default()
+        ..Config::new(0)
     };
     let mut receiver = Member::new(NOW, 2, 0xa2, config, 1);
     receive(&mut receiver, fixture);

@@ -1,6 +1,7 @@
 //! NTP exchanges, checked against a true time with nanosecond resolution.
 
 use super::*;
+use crate::sync::fine_clock;
 
 /// One exchange, in nanoseconds. The local clock reads `local` when the request is sent, and is
 /// fast by `drift_ppb`.
@@ -83,7 +84,7 @@ proptest! {
     /// This holds for any asymmetry, even if it is not declared.
     #[test]
     fn error_covers_the_true_offset(scenario in scenarios(0..900_000_000)) {
-        let (holds, _, sample) = scenario.check(&Assumptions::default());
+        let (holds, _, sample) = scenario.check(&fine_clock());
         prop_assert!(holds, "{:?}", sample);
         // The bound is also tight: half the delay, plus both precisions, drift and rounding.
         let bound = (scenario.there + scenario.back) / 2_000 + 60;
@@ -99,7 +100,7 @@ proptest! {
     ) {
         let declared = Assumptions {
             path: path_in_micros((there + back) / 2_000, there.abs_diff(back).div_ceil(1_000)),
-            ..Assumptions::default()
+            ..fine_clock()
         };
         let scenario = Scenario { there: scenario.there + there, back: scenario.back + back, ..scenario };
         let (holds, _, sample) = scenario.check(&declared);
@@ -107,6 +108,53 @@ proptest! {
         // Half of the variable delay, plus half of the asymmetry.
         let bound = (2_000_000 + there.abs_diff(back)) / 2_000 + 60;
         prop_assert!(sample.estimate.error.as_micros() <= bound, "{:?}", sample);
+    }
+}
+
+/// The server holds the request for a minute, so that drift is most of the error.
+#[test]
+fn default_error_covers_a_cheap_crystal() {
+    for drift_ppb in [-100_000, -50_000, 50_000, 100_000] {
+        let (there, back) = if drift_ppb < 0 {
+            (0, 10_000_000)
+        } else {
+            (10_000_000, 0)
+        };
+        let scenario = Scenario {
+            local: 0,
+            wall: PIVOT,
+            drift_ppb,
+            there,
+            held: 60_000_000_000,
+            back,
+        };
+        assert!(scenario.check(&Assumptions::default()).0, "{drift_ppb}");
+        let old = Assumptions {
+            drift: fine_clock().drift,
+            ..Assumptions::default()
+        };
+        assert!(drift_ppb > 0 || !scenario.check(&old).0, "{drift_ppb}");
+    }
+}
+
+#[test]
+fn default_error_covers_a_clock_that_ticks_each_millisecond() {
+    for phase in (0..1_000_000).step_by(50_000) {
+        let scenario = Scenario {
+            local: phase,
+            wall: PIVOT,
+            drift_ppb: 0,
+            there: 100_000,
+            held: 0,
+            back: 100_000,
+        };
+        let read = |nanos: i128| Instant::from_micros(nanos as u64 / 1_000_000 * 1_000);
+        let (local, wall) = scenario.end();
+        let exchange = Exchange::new(read(phase.into()), Timestamp::from_bits(5));
+        let sample = exchange.judge(read(local), &scenario.answer(), &Assumptions::default());
+        let estimate = sample.unwrap().estimate;
+        let off = i128::from(estimate.offset.as_micros()) - (wall - local) / 1_000;
+        assert!(off.unsigned_abs() <= estimate.error.as_micros().into());
     }
 }
 
@@ -141,7 +189,7 @@ fn validated(change: impl FnOnce(&mut Packet)) -> Result<Duration, Refusal> {
     let heard = Timestamp::at(WallTime::from_micros(HEARD));
     let mut answer = answer(&exchange.question(), heard, heard);
     change(&mut answer);
-    let sample = exchange.judge(NOW, &answer, &Assumptions::default())?;
+    let sample = exchange.judge(NOW, &answer, &fine_clock())?;
     Ok(sample.delay)
 }
 
@@ -275,7 +323,7 @@ fn precision_of_the_server_adds_to_an_error_that_may_reach_the_limit() {
         let judged = |error_max| {
             let assumptions = Assumptions {
                 error_max: Duration::from_micros(error_max),
-                ..Assumptions::default()
+                ..fine_clock()
             };
             exchange.judge(NOW, &answer, &assumptions)
         };

@@ -85,7 +85,8 @@ fn first_response_after_a_missed_one_starts_a_full_burst() {
 
 #[test]
 fn interval_shrinks_again_when_the_path_gets_faster() {
-    let mut machine = started(1);
+    let mut machine = Machine::new(fine(), SEED);
+    machine.start(Instant::ZERO, 0).unwrap();
     // The clock drifts by up to 3.8 ms in 256 s, and the error is half the round trip.
     for (round_trip, expected) in [(200_000, [1_024; 3]), (10_000, [256; 3]), (100, [64; 3])] {
         let [.., a, b, c] = [(); 14].map(|()| {

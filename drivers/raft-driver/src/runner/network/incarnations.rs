@@ -32,26 +32,20 @@ impl<S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         })
     }
 
-    /// Handles a leader's message after this board was erased. A node without a group asks that
-    /// leader for admission. A sole seed (the only initial member) has already bootstrapped a
-    /// second group, so it stops with [`Failure::Amnesia`].
+    /// Stops a sole seed (the only initial member) that was erased, has bootstrapped a second group
+    /// while the first was silent, and now hears that group's leader.
     #[inline(never)]
-    pub(super) fn handle_old_group(
-        &mut self,
-        (from, message): (NodeId, &[u8]),
+    pub(super) fn check_second_group(
+        &self,
+        message: &[u8],
         seeds: &[NodeId],
     ) -> Result<(), Failure<()>> {
-        let group = || superseded::leaders_group(message);
-        match self.node.raft() {
-            None if group().is_some() => self.node.note_leader(from),
-            Some(raft)
-                if seeds == [raft.identity().node]
-                    && group().is_some_and(|other| other != raft.group())
-                    && raft.members().count() == 1 =>
-            {
-                return Err(Failure::Amnesia);
-            }
-            None | Some(_) => {}
+        if let Some(raft) = self.node.raft()
+            && seeds == [raft.identity().node]
+            && superseded::leaders_group(message).is_some_and(|other| other != raft.group())
+            && raft.members().count() == 1
+        {
+            return Err(Failure::Amnesia);
         }
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! A board that runs a `Node` or a runner, one step at a time, on a flash in a file.
 //!
 //! The test is the board's clock and its network. This file is compiled twice: in today's tests,
-//! and with the previous release as a module of `released.rs.in`.
+//! and with the previous release as a module of `released.rs.in`. The parent module has the one
+//! call that differs.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -18,8 +19,7 @@ use raft_driver::flashlog::embedded_storage::nor_flash::{
 use raft_driver::links::{self, Link, Timer};
 use raft_driver::runner::{self, BlockingFlash, Resources, Settings, StateMachine};
 use raft_driver::{
-    Config, Entry, Flash, Instant, NodeId, Origin, Outcome, Output, Place, Role, Sink, Source,
-    State,
+    Config, Entry, Flash, Instant, NodeId, Outcome, Output, Place, Role, Sink, Source, State,
 };
 use serde::{Deserialize, Serialize};
 
@@ -101,7 +101,7 @@ pub(crate) fn start_node(id: u64, flash: &Path, seed: u64) -> Node {
     let settings = Config::builder(NodeId::new(id));
     let disk = Flash::new(FlashFile::open(flash), vec![0; 2 * WINDOW_BYTES]);
     let memory = (vec![0; WINDOW_BYTES], Default::default());
-    let origin = Origin::Seeds(&SEEDS);
+    let origin = super::origin(&SEEDS);
     Node::start(settings, origin, disk, memory, seed, Instant::ZERO).unwrap()
 }
 

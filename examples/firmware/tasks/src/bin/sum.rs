@@ -51,8 +51,9 @@ async fn count(mut line: Line) {
     let mut receiver = Receiver::<300>::new();
     let disk = Flash::<_, _, 4>::new(flash::Flash::start().unwrap(), RECORD.take());
     let memory = (&mut WINDOW.take()[..], Default::default());
-    let (me, seeds) = (Config::builder(NodeId::new(1)), [NodeId::new(1)]); // all members
-    let node = Node::start(me, Origin::Seeds(&seeds), disk, memory, 7, line.now()); // 7: noise
+    let (name, seeds) = ("site 1", &[NodeId::new(1)]); // this installation, and all its members
+    let (me, origin) = (Config::builder(seeds[0]), Origin::Seeds { name, seeds });
+    let node = Node::start(me, origin, disk, memory, 7, line.now()); // 7: noise
     let mut node: Node<Sum, _> = node.unwrap();
     let mut seconds = Ticker::every(Duration::from_secs(1));
     loop {
@@ -66,6 +67,8 @@ async fn count(mut line: Line) {
                     handled.unwrap();
                 }
             }
+            // The answers of a board that differs from a majority would be wrong.
+            Either3::Second(()) if node.is_outvoted() => println!("outvoted"),
             Either3::Second(()) => node.execute(line.now(), b"+", &mut |it| tell(&mut line, it)),
             Either3::Third(()) => {}
         }

@@ -161,7 +161,7 @@ impl DelayNs for Time {
 pub fn start(
     node: NodeId,
     modulation: Modulation,
-    per_mille: u16,
+    duty_cycle: DutyCycle,
 ) -> (Lora<Chip, Chip, Time>, Chip) {
     let settings = Settings {
         frequency: 868_100_000,
@@ -169,10 +169,7 @@ pub fn start(
         sync_word: 0x12,
         modulation,
     };
-    let (chip, account) = (
-        Chip(Rc::default(), modulation),
-        DutyCycle::per_mille(per_mille),
-    );
-    let lora = Lora::start(chip.clone(), chip.clone(), Time, settings, account, node);
+    let chip = Chip(Rc::default(), modulation);
+    let lora = Lora::start(chip.clone(), chip.clone(), Time, settings, duty_cycle, node);
     (lora.unwrap(), chip)
 }

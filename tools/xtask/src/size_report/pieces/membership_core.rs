@@ -51,6 +51,7 @@ pub(super) const PIECES: &[Piece] = &[
         "membership-core",
         SWIM,
         &[
+            "swim::Config::new",
             "publish",
             "leave",
             "member",

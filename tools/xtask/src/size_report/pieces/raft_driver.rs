@@ -17,6 +17,8 @@ const NODE: &[&str] = &[
     "checkpoint",
     "poll_timeout",
     "poll_notice",
+    "is_outvoted",
+    "stop_comparing",
     "raft",
     "(|node, now, changes| node.raft_mut().is_some_and(|raft| raft.change(now, changes).is_ok())) \
      as fn(&mut State, Instant, &[raft_core::Change]) -> bool",
@@ -37,6 +39,8 @@ const PAXOS_NODE: &[&str] = &[
     "checkpoint",
     "poll_timeout",
     "poll_notice",
+    "is_outvoted",
+    "stop_comparing",
     "raft",
     "(|node, now, changes| node.raft_mut().is_some_and(|paxos| paxos.change(now, changes).is_ok())) \
      as fn(&mut State, Instant, &[Change]) -> bool",

@@ -388,7 +388,7 @@ impl Replica {
             return Err(ahead_of_log(ahead, last));
         }
 
-        let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)
+        let mut admission = Admission::new(parts.id, seed, &seeds, &machine)
             .with_election_timeout(settings.election_timeout_min.into());
         if let Some(raft) = machine.raft() {
             origin.recall(raft, &mut admission)?;
