@@ -233,14 +233,14 @@ def check_ownership(engine: Engine, start: list[str], back_up: list[str]) -> Non
     source = latest
     for intent in "copy", "successor":
         process = restart(["restore", str(source), "--as", intent], maintenance="1")
-        assert "no successor" in refused() and latest.resolve() == good
+        assert "no direct successor" in refused() and latest.resolve() == good
         source = next(folder.glob("*/latest"))
         process.kill()
         process.wait(SECONDS_MAX)
 
     restart(["create"])
     latest.unlink()
-    assert "no successor" in refused()
+    assert "no direct successor" in refused()
     latest.write_bytes(good.read_bytes()[:-1])
     said = refused()
     assert "unreadable" in said
