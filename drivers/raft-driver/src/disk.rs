@@ -201,12 +201,6 @@ pub trait Disk<S> {
 
 /// Serializes a snapshot of the state to `out`, and returns its descriptor.
 pub fn save<S: State>(state: &S, last: EntryId, mut out: impl FnMut(&[u8])) -> Snapshot {
-    save_to(state, last, &mut out)
-}
-
-/// The body of [`save`], which a disk and the comparison of states share to save code.
-#[inline(never)]
-fn save_to<S: State>(state: &S, last: EntryId, out: &mut dyn FnMut(&[u8])) -> Snapshot {
     let mut size = 0;
     let mut checksum = S::checksum(None, &[]);
     let mut put = |bytes: &[u8]| {
