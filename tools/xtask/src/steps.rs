@@ -403,11 +403,12 @@ fn grpc(context: &Context) -> Result<()> {
 }
 
 fn bare_metal(context: &Context) -> Result<()> {
-    let sysroot = Sysroot::prepare(context)?;
+    let targets = [sysroot::CORTEX_M0, sysroot::CORTEX_M4];
+    let sysroot = Sysroot::prepare_for(context, &targets)?;
     let _reserved = Sysroot::reserve(context)?;
     let libraries = no_std_libraries(context)?;
     compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M0], &libraries)?;
-    alloc_is_absent(context, &sysroot)?;
+    alloc_is_absent(context, &sysroot, &targets)?;
     size_report::compare_memory(context, &sysroot)
 }
 
@@ -417,6 +418,7 @@ fn portability(context: &Context) -> Result<()> {
     let reserved = Sysroot::reserve(context)?;
     let mut libraries = no_std_libraries(context)?;
     compile_without_alloc(context, &sysroot, &sysroot::KINDS, &libraries)?;
+    alloc_is_absent(context, &sysroot, &sysroot::KINDS)?;
     let of_firmware = ASYNC_CRATES.map(|name| workspace::find(context, name));
     let of_firmware: Vec<_> = of_firmware.into_iter().collect::<Result<_>>()?;
     compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M4], &of_firmware)?;
@@ -466,9 +468,9 @@ fn compile_without_alloc(
 }
 
 /// The negative control: unless a crate that wants `alloc` fails, the builds above prove nothing.
-fn alloc_is_absent(context: &Context, sysroot: &Sysroot) -> Result<()> {
+fn alloc_is_absent(context: &Context, sysroot: &Sysroot, targets: &[&str]) -> Result<()> {
     let scratch = Scratch::with_library("wants-alloc", "#![no_std]\nextern crate alloc;\n")?;
-    for target in sysroot::TARGETS {
+    for target in targets {
         let mut cargo = sysroot.cargo(context, &["check", "--target", target]);
         let (success, output) = tools::capture(cargo.current_dir(scratch.path()))?;
         ensure!(

@@ -57,6 +57,11 @@ pub(crate) struct Sysroot {
 impl Sysroot {
     /// Finds a compiler that can build for every target and makes the sysroot, unless it is there already.
     pub(crate) fn prepare(context: &Context) -> Result<Self> {
+        Self::prepare_for(context, &TARGETS)
+    }
+
+    /// The same for some of the [`TARGETS`], because compiling `core` takes a minute for each.
+    pub(crate) fn prepare_for(context: &Context, targets: &[&str]) -> Result<Self> {
         let directory = context.root.join(".toolchain");
         // Another step may be about to make it as well.
         let _alone = tools::alone(&context.root)?;
@@ -67,14 +72,14 @@ impl Sysroot {
             libraries = installed_libraries()?;
         }
         let Some(libraries) = libraries else {
-            return Self::from_debian(directory);
+            return Self::from_debian(directory, targets);
         };
         let sysroot = Self {
             rustc: "rustc".into(),
             directory,
         };
-        sysroot.fill_once(|sysroot| {
-            for target in TARGETS {
+        sysroot.fill_once(targets, |sysroot, missing| {
+            for target in missing {
                 for library in LIBRARIES {
                     sysroot.copy(target, library, &libraries.join(target).join("lib"))?;
                 }
@@ -84,7 +89,7 @@ impl Sysroot {
         Ok(sysroot)
     }
 
-    fn from_debian(directory: PathBuf) -> Result<Self> {
+    fn from_debian(directory: PathBuf, targets: &[&str]) -> Result<Self> {
         if !Path::new(DEBIAN_RUSTC).exists()
             || !Path::new(DEBIAN_SOURCE).exists()
             || !tools::found("lld-22")
@@ -97,7 +102,7 @@ impl Sysroot {
             rustc: DEBIAN_RUSTC.into(),
             directory,
         };
-        sysroot.fill_once(Self::compile_core)?;
+        sysroot.fill_once(targets, Self::compile_core)?;
         Ok(sysroot)
     }
 
@@ -159,47 +164,58 @@ impl Sysroot {
         Ok(programs(context, target))
     }
 
-    /// Rebuilds the sysroot if the compiler or the targets have changed.
-    fn fill_once(&self, fill: impl Fn(&Self) -> Result<()>) -> Result<()> {
+    /// Lets `fill` add those of the targets that are missing, or that another compiler has made.
+    fn fill_once(
+        &self,
+        targets: &[&str],
+        fill: impl Fn(&Self, &[&str]) -> Result<()>,
+    ) -> Result<()> {
         let (success, version) = tools::capture(Command::new(&self.rustc).arg("-vV"))?;
         ensure!(success, "{} does not run: {version}", self.rustc.display());
-        let stamp = format!("{}\n{version}{}\n", self.rustc.display(), TARGETS.join(" "));
-        let stamp_path = self.directory.join("made-for");
-        if fs::read_to_string(&stamp_path).is_ok_and(|made_for| made_for == stamp) {
+        let stamp = format!("{}\n{version}", self.rustc.display());
+        let stamp_path = |target: &str| self.libraries(target).join("made-for");
+        let mut missing = targets.to_vec();
+        missing.retain(|it| {
+            !fs::read_to_string(stamp_path(it)).is_ok_and(|made_for| made_for == stamp)
+        });
+        if missing.is_empty() {
             return Ok(());
         }
-        if self.directory.exists() {
-            fs::remove_dir_all(&self.directory)?;
+        for target in &missing {
+            if self.libraries(target).exists() {
+                fs::remove_dir_all(self.libraries(target))?;
+            }
         }
-        fill(self)?;
-        for target in TARGETS {
+        fill(self, &missing)?;
+        for target in missing {
             for library in LIBRARIES {
                 let files = library_files(&self.libraries(target), library);
                 ensure!(!files.is_empty(), "{target} has no lib{library}");
             }
+            fs::write(stamp_path(target), &stamp)?;
         }
-        Ok(fs::write(stamp_path, stamp)?)
+        Ok(())
     }
 
-    /// Compiles `core` for every target with the compiler and the source that Debian packages.
-    fn compile_core(&self) -> Result<()> {
+    /// Compiles `core` for these targets with the compiler and the source that Debian packages.
+    fn compile_core(&self, targets: &[&str]) -> Result<()> {
         println!(
             "   compiling core for {} (once per compiler)",
-            TARGETS.join(", ")
+            targets.join(", ")
         );
         let scratch = Scratch::with_library("bare-metal-core", "#![no_std]\n")?;
         let mut cargo = Command::new("cargo");
         cargo
             .args(["build", "--release", "-Zbuild-std=core"])
             .current_dir(scratch.path());
-        cargo.args(every_target());
+        cargo.args(targets.iter().flat_map(|target| ["--target", target]));
         // `core` uses unstable features, and compiles only with its own compiler.
         cargo.env("RUSTC", &self.rustc).env("RUSTC_BOOTSTRAP", "1");
         cargo
             .env("CARGO_ENCODED_RUSTFLAGS", "-Cembed-bitcode=yes")
             .env("CARGO_TARGET_DIR", scratch.path().join("target"));
         tools::output(&mut cargo, "core does not compile")?;
-        for target in TARGETS {
+        for target in targets {
             let builds = scratch
                 .path()
                 .join("target")
@@ -236,11 +252,6 @@ pub(crate) fn programs(context: &Context, target: &str) -> PathBuf {
         .join("bare-metal")
         .join(target)
         .join("release")
-}
-
-/// `--target thumbv6m-none-eabi --target ...`: cargo builds for all of them at the same time.
-fn every_target() -> impl Iterator<Item = &'static str> {
-    TARGETS.into_iter().flat_map(|target| ["--target", target])
 }
 
 /// Where the compiler in use keeps the libraries of its targets, if it has `core` for every target.
