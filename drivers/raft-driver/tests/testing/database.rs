@@ -235,6 +235,23 @@ fn a_follower_that_always_lags_a_little_becomes_ready_and_stays_so() {
 }
 
 #[test]
+fn a_new_leader_is_ready_only_when_it_stays_so() {
+    let (mut cluster, _) = start::<0>(1, Settings::new());
+    insert(&mut cluster, [1]);
+    cluster.run_for(SECOND);
+    cluster.kill(1);
+    cluster.restart(1);
+    for job in ["journal", "apply"] {
+        cluster.delay_jobs(1, job, SECOND / 20);
+    }
+    let node = cluster.handle(1);
+    cluster.run_until(|_| node.status().is_ready());
+    let end = cluster.elapsed() + SECOND;
+    cluster.run_until(|it| it.elapsed() > end || !node.status().is_ready());
+    assert!(node.status().is_ready());
+}
+
+#[test]
 fn a_database_that_differs_is_outvoted_and_one_with_another_layout_is_not() {
     let (mut cluster, databases) = start(3, Settings::new());
     databases[2].tables.lock().unwrap().layout = 9;
@@ -322,6 +339,20 @@ fn a_shutdown_makes_no_checkpoint_that_would_end_a_rollback_and_waits_for_no_slo
         retry_after_a_restart(&mut cluster, 1),
         Err(Error::AnswerLost)
     );
+}
+
+#[test]
+fn the_three_steps_of_a_shutdown_share_two_election_timeouts() {
+    let (mut cluster, _) = start::<0>(3, Settings::new());
+    let leader = cluster.leader();
+    let node = cluster.handle(leader);
+    cluster.block_on(node.execute_once("key", &1)).unwrap();
+    cluster.set_latency(SECOND / 20, SECOND / 20);
+    cluster.delay_jobs(leader, "save", 60 * SECOND);
+    let _open_call = node.snapshot();
+    let began = cluster.elapsed();
+    assert_eq!(cluster.block_on(node.shutdown()), Ok(()));
+    assert_eq!((cluster.elapsed() - began).as_millis() / 100, 10);
 }
 
 #[test]
