@@ -102,6 +102,15 @@ enum Finding {
     Outvoted,
 }
 
+/// The verdict that a majority has another state than this node.
+#[derive(Clone, Copy, Debug)]
+struct Outvoted {
+    /// The position of one voter of the majority.
+    by: u8,
+    /// This node has been the leader since it last looked for a successor.
+    has_yielded: bool,
+}
+
 /// The latest comparison, and this node's verdict on its own state.
 #[derive(Clone, Debug)]
 pub(super) struct Comparison<const N: usize> {
@@ -120,10 +129,7 @@ pub(super) struct Comparison<const N: usize> {
     is_wanted: bool,
     /// The statements have not been judged since they last changed.
     has_news: bool,
-    /// While this node is outvoted: the position of one voter of the majority.
-    outvoted_by: Option<u8>,
-    /// This node has been the leader since it last looked for a successor.
-    has_yielded: bool,
+    outvoted: Option<Outvoted>,
 }
 
 /// The id of the member at this position, and whether it votes.
@@ -156,30 +162,29 @@ impl<const N: usize> Comparison<N> {
             finding: Finding::Agreement,
             is_wanted: true,
             has_news: false,
-            outvoted_by: None,
-            has_yielded: false,
+            outvoted: None,
         }
     }
 
     /// Ends all comparing, and the verdict.
     pub(super) const fn stop(&mut self) {
         self.stage = Stage::Off;
-        self.outvoted_by = None;
+        self.outvoted = None;
     }
 
     pub(super) const fn is_outvoted(&self) -> bool {
-        self.outvoted_by.is_some()
+        self.outvoted.is_some()
     }
 
     /// Returns a voter of the majority if this node leads and is outvoted. It does so once after an
     /// election and once after each comparison, because a leader takes no commands during a
     /// transfer, and the transfers may fail.
     pub(super) fn poll_successor(&mut self, raft: &impl Protocol) -> Option<NodeId> {
-        let is_leader = raft.is_leader();
-        if mem::replace(&mut self.has_yielded, is_leader) || !is_leader {
+        let (outvoted, is_leader) = (self.outvoted.as_mut()?, raft.is_leader());
+        if mem::replace(&mut outvoted.has_yielded, is_leader) || !is_leader {
             return None;
         }
-        member(raft, self.outvoted_by?.into()).map(|(node, _)| node)
+        member(raft, outvoted.by.into()).map(|(node, _)| node)
     }
 
     /// Whether this node is outvoted, or has seen a difference in the latest comparison.
@@ -388,18 +393,19 @@ impl<const N: usize> Comparison<N> {
         }
 
         if 2 * agreeing > voters {
-            self.outvoted_by = None;
+            self.outvoted = None;
         }
         let mut notice = None;
         if let Some((node, position)) = opponent {
-            let (mut finding, mut found) = (Finding::Difference, Notice::Diverged { from: node });
-            if 2 * opposing > voters {
-                (finding, found) = (Finding::Outvoted, Notice::Outvoted { by: node });
-                self.outvoted_by = Some(position);
-            }
-            if finding > self.finding {
-                (self.finding, notice) = (finding, Some(found));
-                self.has_yielded &= finding != Finding::Outvoted;
+            if 2 * opposing > voters && self.finding < Finding::Outvoted {
+                (self.finding, notice) = (Finding::Outvoted, Some(Notice::Outvoted { by: node }));
+                self.outvoted = Some(Outvoted {
+                    by: position,
+                    has_yielded: false,
+                });
+            } else if self.finding < Finding::Difference {
+                (self.finding, notice) =
+                    (Finding::Difference, Some(Notice::Diverged { from: node }));
             }
         }
         // Apart from itself and the leader, a follower hears a member only in a dispute.
