@@ -98,7 +98,8 @@ fn threaded_disk_reads_back_on_its_own_thread() {
         }
         Ok::<_, Failure<_>>(())
     };
-    serve_until(&mut node, &|it| it.raft().unwrap().is_established()).unwrap();
+    // A new group saves its first state.
+    serve_until(&mut node, &|it| it.raft().unwrap().base().index.value() > 0).unwrap();
     let results = [1, 2].map(|count| {
         node.execute(LATER, [0], &mut |_| {});
         serve_until(&mut node, &|it| it.state().0 == count).unwrap();
@@ -107,7 +108,7 @@ fn threaded_disk_reads_back_on_its_own_thread() {
         serve_until(&mut node, &|it| it.raft().unwrap().base() != base)
     });
     assert_matches!(results, [Ok(()), Err(Failure::Snapshot)]);
-    assert_eq!(loads(1).len(), 2);
+    assert_eq!(loads(1).len(), 3);
     assert!(!loads(1).contains(&thread::current().id()));
     drop(node);
     let node = start::<Count<1>, _>(Files::open(directory.path()).unwrap());
