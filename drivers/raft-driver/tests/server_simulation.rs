@@ -218,7 +218,6 @@ const REQUIRED: &[&str] = &[
     "digests agreed",
     "old rule in the new program",
     "new rule",
-    "outdated program stopped",
     "outdated program refused",
     "origin refused",
     "hung apply",

@@ -340,11 +340,7 @@ impl Starts {
         backup: Option<&Path>,
     ) -> Arguments {
         let may_be_old = !self.is_settled && !world.plan.needs_snapshots;
-        // Only a node that has missed the new version can start with the old program and then stop.
-        let has_new_version = |id| world.watch.common_version(id) > 0;
-        let has_missed_it = !has_new_version(id) && (1..=NODES_MAX).any(has_new_version);
-        let old_starts = if has_missed_it { 800 } else { 250 };
-        if world.has(Operation::Versions) && may_be_old && self.random.chance(old_starts) {
+        if world.has(Operation::Versions) && may_be_old && self.random.chance(250) {
             given.version = 0;
         }
         if world.has(Operation::Settings) && self.limits.is_none() && self.random.chance(600) {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use node_io::Directory as _;
 use raft_driver::server::Status;
 
-use super::super::Options;
 use super::super::regressions::SECOND;
 use super::super::run::{Plan, Run, World};
 use super::super::starts::Origin;
+use super::super::{Operation, Options};
 use super::Node;
 use super::rebuild::{Rebuild, cluster_of_survivor};
 
@@ -250,4 +250,32 @@ fn a_stop_right_after_a_healed_cut_is_a_new_fault() {
         assert!(is_sound(&run));
         run.step(Duration::ZERO);
     }
+}
+
+#[test]
+fn a_node_that_has_missed_the_new_version_is_right_to_stop_with_the_old_program() {
+    let restart = |run: &mut Run, id| {
+        run.operator.kill(&mut run.world, id);
+        run.operator.start(&mut run.world, id);
+        run.wait(3 * SECOND);
+    };
+    let mut plan = Plan::scripted(3);
+    plan.limits.log_bytes_min = 1 << 20;
+    let mut run = Run::formed(1, plan);
+
+    // Each start has the new program while the plan has this operation.
+    run.operator.starts.settle();
+    run.world.plan.operations.push(Operation::Versions);
+    restart(&mut run, 1);
+    restart(&mut run, 3);
+    run.world.partition(&[3]);
+    restart(&mut run, 2);
+    run.reach(|world| world.status(1).common_version == 1);
+
+    run.world.plan.operations.clear();
+    restart(&mut run, 3);
+    run.world.plan.operations.push(Operation::Versions);
+    run.world.heal();
+    run.reach(|world| world.coverage.0.contains_key("outdated program stopped"));
+    run.assert_recovers();
 }
