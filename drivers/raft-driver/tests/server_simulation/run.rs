@@ -44,7 +44,7 @@ pub(super) struct Plan {
     snapshot_bytes: usize,
     /// New members must get a snapshot on demand, so no start holds a version or runs an old one.
     pub(super) needs_snapshots: bool,
-    operations: Vec<Operation>,
+    pub(super) operations: Vec<Operation>,
 }
 
 impl Plan {
