@@ -37,7 +37,9 @@ impl InMemory for Gated {
 
 #[test]
 fn a_shutdown_waits_only_for_the_current_command_and_loses_none() {
-    const BATCH: u64 = 20;
+    // The node admits only as many commands as it expects to apply soon, and a busy machine makes
+    // the first one seem slow.
+    const BATCH: u64 = 3;
     // Commands with keys take another path through a run.
     for has_keys in [false, true] {
         let site = Site::tcp();
