@@ -221,7 +221,7 @@ fn answer_of(error: Error) -> Result<String> {
     match error.sqlite_error_code() {
         Some(AuthorizationForStatementDenied) => Ok(format!(
             "{error}; a statement may use only the clients' tables, indexes, views and triggers, and \
-             no AUTOINCREMENT"
+             no AUTOINCREMENT; use /transaction in place of BEGIN"
         )),
         None | Some(Unknown | ConstraintViolation | TypeMismatch | TooBig) => Ok(error.to_string()),
         Some(ParameterOutOfRange | OperationInterrupted) => Ok(error.to_string()),
