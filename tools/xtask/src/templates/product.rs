@@ -34,7 +34,7 @@ const BAD_IMAGES: [(&str, u32, [&str; 3]); 5] = [
         [
             "src/state.rs",
             "self.last_board = Some(board);",
-            "self.last_board = None.and(Some(board));",
+            "self.last_board = None; let _ = board;",
         ],
     ),
 ];
