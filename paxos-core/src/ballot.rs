@@ -9,10 +9,6 @@
 //! down, it holds the [`Epoch`], the round, and the index of the member that owns it. Indexes are
 //! unique within an epoch and are reassigned only in a later one, so a ballot never has two owners.
 //! [`Proposer`](crate::synod::Proposer) ensures that the owner does not reuse it.
-//!
-//! A ballot takes 8 bytes, also in an `Option`. There are 65,536 epochs of about 10^12 rounds each,
-//! enough for 1,000 rounds a second for 34 years. A [register](crate::register) uses one round per
-//! change.
 
 use core::fmt;
 use core::num::NonZeroU64;
@@ -64,6 +60,10 @@ impl Epoch {
 }
 
 /// A ballot (proposal number). Ballots are totally ordered, and each is used for only one attempt.
+///
+/// A ballot takes 8 bytes, also in an `Option`. There are 65,536 epochs of about 10^12 rounds each,
+/// enough for 1,000 rounds a second for 34 years. A [register](crate::register) uses one round per
+/// change.
 ///
 /// ```
 /// use paxos_core::{Ballot, Epoch, quorum::Member};

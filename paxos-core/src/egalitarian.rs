@@ -159,7 +159,7 @@
 //! | Execution picks the instance with the fewest transitive dependencies, and runs them together, without recursion. | They form a strongly connected component that depends on no other. |
 //! | Snapshots are merged part by part. | All members execute the writes to one part in the same order, so each snapshot reflects a prefix of that order. |
 //!
-//! The README says what the tests cover.
+//! `docs/invariants.md` in the repository says what the tests cover.
 //!
 //! # Limits
 //!
@@ -170,6 +170,7 @@
 //! - A node holds `(N + 1) · W` commands and the state inline, and a start copies it on the stack
 //!   several times. Keep long commands and parts on the heap, as in [`HeapBytes`](crate::HeapBytes).
 //! - The fast path has three writes in sequence: the proposal, the answers and the commit.
+//! - Batching saves little.
 //! - A command waits for the earlier commands of its owner, so under load a few conflicts delay
 //!   many commands. `tools/bench/README.md` in the repository has figures.
 //! - A command that depends on an instance of a dead member waits three or more timeouts. One that

@@ -37,6 +37,24 @@
 //! | [`Multi::is_fresh`] | no messages, but leases need bounded clock drift and delay failover | leader |
 //! | [`Survey`] | a quorum reports its progress | any member |
 //!
+//! # Retransmission
+//!
+//! The leader sends a slot again as soon as a member acknowledges one of the 64 slots after it. A
+//! frame has at most 64 slots, so its loss costs a round trip. The repair takes one or two timeouts
+//! in three cases:
+//!
+//! - The retransmission is lost too.
+//! - No later frame follows.
+//! - Several frames in a row are lost, with more than 64 slots together.
+//!
+//! A member that makes no progress is sent less and less, because it may be down, have a full
+//! window or need a snapshot. It gets the remaining slots as soon as it acknowledges one, answers
+//! again or has installed its snapshot. That costs one more round trip.
+//!
+//! A member that catches up gets its slots in bursts, so that heartbeats do not wait behind them on
+//! a slow uplink. The first burst has eight frames, which must pass your link within half a
+//! timeout. New commands are not limited, so propose no more than the link carries.
+//!
 //! # Deviations
 //!
 //! In `[Hawblitzel15]` the window advances when a quorum has stored its state. Here each member

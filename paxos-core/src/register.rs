@@ -61,7 +61,11 @@
 //! # Many registers
 //!
 //! A register needs a state machine only while it is active. An idle one is just its stored state:
-//! see [`Register::resting`].
+//! see [`Register::resting`]. So a node can have thousands.
+//!
+//! With a 16-byte value, an active register takes 288 bytes on a 64-bit host. An idle one takes 48
+//! bytes, or none if you reload it from storage
+//! (`cargo test -p quorate-paxos-core --test properties an_idle_register`).
 //!
 //! # Terms
 //!

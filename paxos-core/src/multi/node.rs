@@ -65,7 +65,8 @@ pub struct Chosen<'a, V> {
 ///
 /// `M` is the window's memory. By default that is an array inside the node, which is copied on the
 /// stack several times during a start. For a window of more than about 64 KiB, provide the memory
-/// with [`Recovered::blank_in`]. [`ServerLog`](super::ServerLog) is a short name for such a node.
+/// with [`Recovered::blank_in`]. A window of 1 MB overflows a thread's default stack, even if you
+/// box the node. [`ServerLog`](super::ServerLog) is a short name for a node with such memory.
 ///
 /// Every loop needs these calls, which the first five sections below have:
 ///

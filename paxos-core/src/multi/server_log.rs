@@ -15,6 +15,14 @@ pub const SERVER_WINDOW: usize = 4_096;
 /// By default, every member's index must be below 8, and the window has [`SERVER_WINDOW`] slots.
 /// The optional parameters `N` and `W` change that.
 ///
+/// The [longest record](super::Recovered::RECORD_BYTES_MAX) holds the whole window, so its buffer
+/// belongs on the heap too. With the command type below, it has about 16 MiB.
+///
+/// Such a node starts its next epoch with [`Multi::enter_in`] or
+/// [`Recovered::enter_in_place`](super::Recovered::enter_in_place).
+/// [`Multi::poll_frame_vectored`] and [`Write::record_vectored`](super::Write::record_vectored)
+/// send and store long commands without a copy.
+///
 /// ```
 /// use paxos_core::clocks::{Duration, Instant};
 /// use paxos_core::multi::{Recovered, SERVER_WINDOW, ServerLog, Slot, SlotVote};

@@ -89,6 +89,10 @@ where
 
     /// On a leader: the members that need slots which it has compacted. The driver sends each a
     /// snapshot of the application's state, which they [`install`](Self::install).
+    ///
+    /// Finish sending the snapshot that you began with, or a transfer under steady writes may never
+    /// end. If a transfer outlasts the window, keep the entries after that snapshot outside the
+    /// window, as `examples/three_nodes` does.
     #[must_use]
     pub fn lagging(&self) -> MemberSet {
         let Phase::Leading { .. } = self.phase else {

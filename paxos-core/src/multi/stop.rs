@@ -30,6 +30,10 @@ where
     /// The stop is sent only when all earlier slots are chosen. If this leader steps down before
     /// then, the stop is lost and the epoch continues.
     ///
+    /// The driver must tell the next members, and keep the old ones running until the state has
+    /// arrived. Store the epoch and its members with the state, because a member whose state
+    /// contains the stop must never run in the old epoch again.
+    ///
     /// # Errors
     ///
     /// [`ProposeError`], which returns the value.

@@ -15,7 +15,7 @@ type Node = Register<u8, Threshold, Threshold>;
 
 const NOW: Instant = Instant::ZERO;
 
-/// The figures of the README.
+/// The figures in the rustdoc of `register`.
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn an_idle_register_of_16_bytes_takes_48() {

@@ -1,7 +1,6 @@
 //! A replicated map on tokio and UDP, with one process for each member.
 //!
-//! The crate's README has the commands. For a service of your own, copy this file as `main.rs`,
-//! with `node.rs`, `storage.rs` and `udp.rs`, and replace `Map` and `execute`.
+//! The README in this folder has the commands, and says how to make this a service of your own.
 
 pub(crate) mod node;
 mod storage;

@@ -21,6 +21,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// and have acknowledged the previous heartbeat round. The others get unicast appends until
     /// they catch up.
     ///
+    /// An entry then takes 4 frames instead of 6 with three nodes, and 6 instead of 12 with five
+    /// (`cargo test-all -p quorate-raft-core --test all frames_on_the_air -- --nocapture`).
+    ///
     /// Takes O(members + message size).
     pub fn poll_broadcast(&mut self, now: Instant, ready: Ready<'_>) -> Option<Broadcast<'_>> {
         let (node, memory) = self.node_and_memory();

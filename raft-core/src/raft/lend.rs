@@ -13,6 +13,24 @@ use crate::message::Transmit;
 use crate::types::{EntryId, Snapshot};
 
 /// # A log longer than the window
+///
+/// With a large state, a snapshot at every compaction costs too much. A driver with
+/// [`lending`](crate::ConfigBuilder::lending) can keep an older snapshot and all records after it,
+/// and compact the window without making a new one. `raft_driver::server` works this way.
+///
+/// 1. Call [`compact`](Raft::compact) with a size that marks the snapshot as absent, and keep the
+///    earlier records.
+/// 2. Answer [`poll_fetch`](Raft::poll_fetch) from those records.
+///    [`Record::decode`](crate::Record::decode) reads one without replaying it.
+/// 3. If a member needs entries from before your snapshot, send that snapshot with
+///    [`lend_chunk`](Raft::lend_chunk). Compaction does not restart this transfer.
+/// 4. Never call [`decline`](Raft::decline), because the window's own snapshot has no data. For the
+///    same reason, drop a draft that [wants](crate::Draft::wanted) snapshot data, and send its
+///    member your snapshot with `lend_chunk`.
+/// 5. After a restart, load your snapshot and apply the stored entries after it, up to the window's
+///    base. Pass that index to [`restore`](Raft::restore) as `applied`.
+///
+/// In steps 2 and 5, leave out overwritten entries, as [`lend`](Raft::lend) describes.
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Serves old entries from storage to a lagging member, and returns the message to send.
     ///

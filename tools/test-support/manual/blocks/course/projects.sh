@@ -15,10 +15,10 @@ cd ..
 
 for core in raft paxos; do cargo new ../$core-service; done
 cd ../raft-service
-@page raft-core/README.md
+@page raft-core/examples/event_loop/README.md
 @run tokio@1
 cd ../paxos-service
-@page paxos-core/README.md
+@page paxos-core/examples/three_nodes/README.md
 @run tokio@1
 
 cargo new ../board
