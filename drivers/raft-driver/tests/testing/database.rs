@@ -236,19 +236,24 @@ fn a_follower_that_always_lags_a_little_becomes_ready_and_stays_so() {
 
 #[test]
 fn a_new_leader_is_ready_only_when_it_stays_so() {
-    let (mut cluster, _) = start::<0>(1, Settings::new());
+    let (mut cluster, _) = start::<0>(3, Settings::new());
     insert(&mut cluster, [1]);
-    cluster.run_for(SECOND);
-    cluster.kill(1);
-    cluster.restart(1);
-    for job in ["journal", "apply"] {
-        cluster.delay_jobs(1, job, SECOND / 20);
-    }
-    let node = cluster.handle(1);
-    cluster.run_until(|_| node.status().is_ready());
-    let end = cluster.elapsed() + SECOND;
-    cluster.run_until(|it| it.elapsed() > end || !node.status().is_ready());
-    assert!(node.status().is_ready());
+    cluster.partition(&[1]);
+    cluster.cut(2, 3);
+    cluster.run_for(10 * SECOND);
+    (1..=3).for_each(|id| cluster.delay_jobs(id, "apply", SECOND / 20));
+    cluster.heal();
+
+    let (end, mut were_ready) = (cluster.elapsed() + 5 * SECOND, [false; 3]);
+    cluster.run_until(|it| {
+        for (id, was_ready) in (1..).zip(&mut were_ready) {
+            let is_ready = it.handle(id).status().is_ready();
+            assert!(is_ready || !*was_ready, "{it:?}");
+            *was_ready = is_ready;
+        }
+        it.elapsed() > end
+    });
+    assert_eq!(were_ready, [true; 3]);
 }
 
 #[test]
