@@ -100,6 +100,7 @@ fn threaded_disk_reads_back_on_its_own_thread() {
     };
     // A new group saves its first state.
     serve_until(&mut node, &|it| it.raft().unwrap().base().index.value() > 0).unwrap();
+    serve_until(&mut node, &|it| it.raft().unwrap().is_established()).unwrap();
     let results = [1, 2].map(|count| {
         node.execute(LATER, [0], &mut |_| {});
         serve_until(&mut node, &|it| it.state().0 == count).unwrap();
