@@ -88,6 +88,8 @@ fn main() -> Result<()> {
     let config = Config {
         assumptions: Assumptions {
             drift,
+            // The default suits the tick of an RTOS, and would add a millisecond to each bound.
+            precision: Duration::from_micros(1),
             ..Assumptions::default()
         },
         interval_min: interval,

@@ -12,8 +12,8 @@ use tempfile::TempDir;
 /// Exact enough to be of use. Nothing is asked for in a given time: on a busy machine it takes more answers.
 const ERROR_MICROS: f64 = 200.0;
 const DRIFT_ERROR_PPM: f64 = 10.0;
-/// Then something else is wrong.
-const LINES_MAX: usize = 4_000;
+/// Then something else is wrong. The client asks each server as rarely as once in four seconds.
+const LINES_MAX: usize = 300;
 
 /// chronyd on a port of its own. It serves the clock of this machine and leaves it alone.
 struct Server {
