@@ -64,6 +64,12 @@ pub(crate) const STEPS: &[Step] = &[
         what: "a command of raft-driver and a SET of kv cost at most 5 % more than tools/bench/README.md says",
         run: counts::step,
     },
+    // It only waits, so it runs while the other lanes still have work.
+    Step {
+        word: "ntp",
+        what: "the NTP client recovers a known error from a real server",
+        run: ntp,
+    },
     Step {
         word: "on-paxos",
         what: "raft-driver's tests, on paxos-driver",
@@ -240,11 +246,6 @@ pub(crate) const STEPS: &[Step] = &[
         run: c_api::samples::step,
     },
     Step {
-        word: "ntp",
-        what: "the NTP client recovers a known error from a real server",
-        run: ntp,
-    },
-    Step {
         word: "playground",
         what: "the playground works in a browser, with the same histories as a native build",
         run: playground::step,
@@ -309,6 +310,7 @@ pub(crate) const LONG: &[&str] = &[
     "clients",
     "course",
     "doc",
+    "usable",
     "compat-long",
     "bench",
     "release",
