@@ -204,8 +204,13 @@ impl Cluster {
     /// Asks the first running server for the status, and retries until it answers.
     pub async fn status(&self) -> Result<Status> {
         let server = self.first_running()?;
-        self.until(async || server.client.order(&AdminRequest::Status).await)
-            .await
+        let order = async || server.client.order(&AdminRequest::Status).await;
+        let mut status: serde_json::Value = self.until(order).await?;
+        // The test of the full stop also runs release 4, whose reports today's code cannot read.
+        if let Some(reports) = status.get_mut("reports").and_then(|it| it.as_object_mut()) {
+            reports.retain(|_, report| report.get("release").is_some());
+        }
+        Ok(serde_json::from_value(status)?)
     }
 
     /// Waits until the cluster is stable, and returns its status. Stable means that exactly the
