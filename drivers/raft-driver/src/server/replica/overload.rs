@@ -379,6 +379,10 @@ impl Overload {
                 > rate.calls_in(window.saturating_add(self.usual))
     }
 
+    pub(super) fn commit_time(&self) -> Duration {
+        self.commit.time()
+    }
+
     /// How long the state can be expected to take for this work.
     pub(super) fn time_for(&self, load: Load) -> Duration {
         let commands = self.flow(Kind::Command).rate.time_for(load.commands);
