@@ -380,7 +380,8 @@ fn an_operator_gets_through_a_flood() {
     for queue_bytes_max in [64 << 20, 64 << 10] {
         let mut trio = Trio::with(Settings::new().queue_bytes_max(queue_bytes_max));
         let rates = [0, 10 * CAPACITY, 0];
-        trio.offer(rates, 3);
+        // The first commands expire, and the refusals begin, about halfway through the calls below.
+        trio.offer(rates, 7);
         let node = trio.node(1);
         // Each call is made right after a round of commands.
         let flood = |trio: &mut Trio| trio.clients[1].call(50, || node.execute(&"x".into()));

@@ -12,9 +12,10 @@
 //!
 //! # Admission
 //!
-//! - **Window.** A member admits commands while its own state has less than a second of work,
-//!   beyond what it applies during a commit. So a slow follower holds up only its own callers.
-//!   (`the_window_is_a_second_of_work_and_a_commit`)
+//! - **Window.** A member admits commands while its own state has less than a quarter of a second
+//!   of work, beyond what it applies during a commit. So a slow follower holds up only its own
+//!   callers. The window is short, because hasty callers of other members wait behind it.
+//!   (`the_window_is_a_quarter_of_a_second_and_a_commit`)
 //! - **Deadline.** A command is admitted only behind as much work as it can wait for.
 //!   (`a_command_is_not_admitted_behind_more_than_it_can_wait_for`)
 //! - **Transactions.** If the state answers only after long steps, the window holds three of them.
@@ -43,14 +44,15 @@
 //! # Refusal
 //!
 //! - **Two modes.** Nothing is refused until a call has expired, because the load may be a burst
-//!   that completes in time. The node is then *overloaded*, until no call has waited for a second.
-//!   Commands and reads each have their own mode.
+//!   that completes in time. The node is then *overloaded*, until no call has waited for one and a
+//!   half windows. By then the state has had time to spare. Commands and reads each have their own
+//!   mode.
 //!   (`nothing_is_refused_until_a_call_has_expired`)
 //!   (`an_overload_outlasts_a_long_turn_in_which_calls_wait`)
 //!   (`calls_that_an_overload_spares_do_not_prolong_it`)
-//! - **Short queue.** An overloaded node keeps a fifth of the timeout, and at most a second, both
-//!   in the window and outside it. It spares calls with a longer timeout than all that have
-//!   expired.
+//! - **Short queue.** An overloaded node keeps at most a fifth of the timeout in the window. It
+//!   keeps as much outside it, but at most a second. It spares calls with a longer timeout than all
+//!   that have expired.
 //!   (`an_overloaded_node_keeps_its_queues_short`)
 //! - **Dropped calls.** If most callers drop their calls, those count as expired after the time
 //!   that they have waited.
@@ -75,6 +77,8 @@ use shedding::Shedding;
 
 /// If a job has doubled and has taken no longer, the next one may be this many times as large.
 const LEAP: u64 = 8;
+/// The window is this fraction of [`Overload::usual`].
+const WINDOW_DIVISOR: u64 = 4;
 
 /// Since when a call waits to be admitted, and its timeout.
 #[derive(Clone, Copy)]
@@ -109,6 +113,11 @@ impl Lasting {
     fn time(&self) -> Duration {
         self.0[0].min(self.0[1])
     }
+
+    /// The longer of the two, for a decision that must not be taken too early.
+    fn time_max(&self) -> Duration {
+        self.0[0].max(self.0[1])
+    }
 }
 
 /// What the state has done in one job.
@@ -132,7 +141,7 @@ struct Flow {
 /// The control of overload of one replica. All instants are in real time.
 #[derive(Default)]
 pub(super) struct Overload {
-    /// The work that the log usually holds.
+    /// The work that a queue may usually hold. The rules' times are in proportion to it.
     usual: Duration,
     commands: Flow,
     reads: Flow,
@@ -268,7 +277,7 @@ impl Overload {
         let waited_min = self
             .usual
             .saturating_div(10)
-            .saturating_add(self.commit.time());
+            .saturating_add(self.commit.time_max());
         let until = self.calm_at(now, kind);
         let shedding = &mut self.flow_mut(kind).shedding;
         shedding.on_dropped(now, until, dropped, waited_min);
@@ -316,7 +325,7 @@ impl Overload {
         let left = deadline.saturating_since(now).saturating_sub(commit);
         let in_time = left.saturating_div(4).saturating_mul(3);
 
-        let target = shedding.target(now, self.usual).max(self.steps());
+        let target = self.window(now, Kind::Command);
         let leap = if patience.is_none() { self.leap } else { 0 };
         let window = calls_in(target.min(in_time)).max(leap).min(rate.trusted());
 
@@ -389,6 +398,13 @@ impl Overload {
         commands.saturating_add(self.flow(Kind::Read).rate.time_for(load.reads))
     }
 
+    /// The work that may be admitted, apart from what the state does during a commit.
+    fn window(&self, now: Instant, kind: Kind) -> Duration {
+        let target = self.flow(kind).shedding.target(now, self.usual);
+        let target = target.min(self.usual.saturating_div(WINDOW_DIVISOR));
+        target.max(self.steps())
+    }
+
     /// With room for fewer than two transactions, each would be smaller than the last.
     fn steps(&self) -> Duration {
         let time_max = self.usual.saturating_mul(5).saturating_div(2);
@@ -396,10 +412,11 @@ impl Overload {
     }
 
     /// When an overload ends if no more calls wait. That takes longer for a very slow state,
-    /// because a second without a call says little about its load.
+    /// because a moment without a call says little about its load.
     fn calm_at(&self, now: Instant, kind: Kind) -> Instant {
-        let time = self.flow(kind).rate.time_for(10);
-        now.saturating_add(time.clamp(self.usual, self.usual.saturating_mul(3)))
+        let drained = self.window(now, kind).saturating_mul(3).saturating_div(2);
+        let time = self.flow(kind).rate.time_for(10).max(drained);
+        now.saturating_add(time.min(self.usual.saturating_mul(3)))
     }
 
     const fn flow(&self, kind: Kind) -> &Flow {

@@ -235,3 +235,72 @@ fn an_import_starves_no_ordinary_call_and_finishes() {
         assert!(outcomes.ok >= served_min, "{calls}: {outcomes:?}");
     }
 }
+
+#[slow]
+#[test]
+fn an_import_starves_no_hasty_call_at_another_member() {
+    for (importer, other) in [(0, 1), (1, 0), (1, 2)] {
+        let mut trio = Trio::new();
+        let patient = trio.node(importer).with_timeout(45 * SECOND);
+        let hasty = trio.node(other).with_timeout(SECOND);
+        let mut import = Clients::new();
+        import.call(30 * CAPACITY, || patient.execute(&trio.command));
+        for _ in 0..350 {
+            trio.clients[other].call(1, || hasty.execute(&trio.command));
+            trio.cluster.run_for(TICK);
+        }
+        import.assert_served(30 * CAPACITY);
+        let outcomes = trio.outcomes()[other];
+        assert!(outcomes.ok >= 335, "{importer} {other}: {outcomes:?}");
+    }
+}
+
+#[slow]
+#[test]
+fn pulses_below_the_capacity_are_served_again_after_a_pause() {
+    for at in [0, 1] {
+        let mut trio = Trio::new();
+        let node = trio.node(at).with_timeout(SECOND);
+        for tick in 0..200 {
+            match tick {
+                30 => trio.delay_state(at, Duration::MAX),
+                42 => trio.delay_state(at, Duration::ZERO),
+                100 => assert_ne!(trio.outcomes()[at].ok, 10 * 76),
+                _ => {}
+            }
+            // Each call arrives alone, so each can be refused.
+            for _ in 0..76 * u64::from(tick % 10 == 0) {
+                trio.clients[at].call(1, || node.execute(&trio.command));
+                trio.cluster.run_for(Duration::ZERO);
+            }
+            trio.cluster.run_for(TICK);
+        }
+        trio.clients[at].assert_served(10 * 76);
+    }
+}
+
+#[slow]
+#[test]
+fn the_capacity_is_served_to_callers_that_back_off_after_a_refusal() {
+    for backoff_ticks in [2, 5, 10] {
+        let mut trio = Trio::new();
+        let node = trio.node(1).with_timeout(5 * SECOND);
+        // How many callers make their next call in this tick, and in the following ones.
+        let mut ready = VecDeque::from(vec![0; backoff_ticks]);
+        ready[0] = 10 * CAPACITY;
+        let (mut ok, mut unknown) = (0, 0);
+        for tick in 0..400 {
+            let calls = ready.pop_front().unwrap();
+            trio.clients[1].call(calls, || node.execute(&trio.command));
+            trio.cluster.run_for(TICK);
+            let outcomes = trio.outcomes()[1];
+            ready.push_back(outcomes.busy + outcomes.unavailable + outcomes.unknown);
+            ready[0] += outcomes.ok;
+            if tick >= 100 {
+                (ok, unknown) = (ok + outcomes.ok, unknown + outcomes.unknown);
+            }
+        }
+        assert!(ok >= 27 * CAPACITY, "{backoff_ticks}: {ok}");
+        assert!(unknown <= CAPACITY / 2, "{backoff_ticks}: {unknown}");
+    }
+}

@@ -18,12 +18,12 @@ use super::Overload;
 use super::rate::ApplyRate;
 use super::shedding::Shedding;
 
-/// A group is slow if it applies fewer commands than this in the time of its usual window.
+/// A group is slow if it applies fewer commands than this in the usual time of a queue.
 const SLOW_COMMANDS: u64 = 4;
 /// It is also slow if this many of its last eight jobs have paused for as long as such a command.
 const SLOW_JOBS: u32 = 2;
-/// The shared window is this many times as long as a group's. Groups whose commands take longer
-/// than that without any neighbour would shrink it for nothing.
+/// The shared window is this many times that usual time. Groups whose commands take longer than
+/// that without any neighbour would shrink it for nothing.
 const WINDOW_FACTOR: u64 = 3;
 /// A group keeps its room while it applies nothing for this many shared windows. A lock is not
 /// fair, so some groups wait much longer than the mean.

@@ -110,22 +110,22 @@ impl Member {
 }
 
 #[test]
-fn the_window_is_a_second_of_work_and_a_commit() {
+fn the_window_is_a_quarter_of_a_second_and_a_commit() {
     let mut member = Member::new();
-    assert_eq!(member.window(TIMEOUT), 100);
-    assert_eq!(member.room(TIMEOUT, 70), 30);
+    assert_eq!(member.window(TIMEOUT), 25);
+    assert_eq!(member.room(TIMEOUT, 15), 10);
 
     // One slow commit, as during an election, does not count.
     member.overload.on_committed(millis(1500));
-    assert_eq!(member.window(TIMEOUT), 100);
+    assert_eq!(member.window(TIMEOUT), 25);
     member.overload.on_committed(millis(200));
-    assert_eq!(member.window(TIMEOUT), 120);
+    assert_eq!(member.window(TIMEOUT), 45);
 }
 
 #[test]
 fn a_command_is_not_admitted_behind_more_than_it_can_wait_for() {
     let mut member = Member::new();
-    assert_eq!(member.window(millis(400)), 30);
+    assert_eq!(member.window(millis(200)), 15);
     member.apply(100, 1000);
     let old = member.wait(9600, TIMEOUT);
     assert_eq!(
@@ -139,7 +139,7 @@ fn slow_transactions_get_a_window_of_three() {
     let mut member = Member::new();
     member.pause(600);
     member.finish(60);
-    assert_eq!(member.window(TIMEOUT), 100);
+    assert_eq!(member.window(TIMEOUT), 25);
     member.pause(600);
     member.finish(60);
     assert_eq!(member.window(TIMEOUT), 180);
@@ -150,7 +150,7 @@ fn the_window_leaps_if_size_costs_nothing() {
     let mut member = Member::new();
     member.apply(10, 1000);
     member.apply(20, 2000);
-    assert_eq!(member.window(TIMEOUT), 10);
+    assert_eq!(member.window(TIMEOUT), 3);
     member.apply(40, 2000);
     assert_eq!(member.window(TIMEOUT), 320);
 }
@@ -167,7 +167,7 @@ fn the_window_does_not_leap_after_a_costly_command() {
             .on_progress(member.now, commands(10), Duration::ZERO);
     }
     member.overload.on_ended();
-    assert_eq!(member.window(TIMEOUT), 100);
+    assert_eq!(member.window(TIMEOUT), 25);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn the_slow_groups_of_a_host_share_a_window() {
     exchange(&mut flooded, 1000);
     assert_eq!(exchange(&mut idle, 0), 0);
     assert!(idle.refuses(TIMEOUT, 1));
-    assert_eq!(exchange(&mut quick, 0), 100);
+    assert_eq!(exchange(&mut quick, 0), 25);
 
     // The flooded group hangs.
     [&mut flooded, &mut idle]
@@ -324,12 +324,12 @@ fn nothing_is_refused_until_a_call_has_expired() {
 
     member.overload.on_expired(member.now, Command, TIMEOUT);
     for _ in 0..3 {
-        member.pass(900);
+        member.pass(374);
         assert!(member.refuses(TIMEOUT, 1_000_000));
         member.overload.on_waiting(member.now, Command, TIMEOUT);
         member.overload.review_mode(member.now, Command, None);
     }
-    member.pass(1000);
+    member.pass(375);
     assert!(!member.refuses(TIMEOUT, 1_000_000));
 }
 
@@ -358,15 +358,15 @@ fn calls_that_an_overload_spares_do_not_prolong_it() {
             .overload
             .review_mode(member.now, Command, Some(TIMEOUT));
     }
-    assert_eq!(member.window(TIMEOUT), 100);
+    assert_eq!(member.window(TIMEOUT), 25);
 }
 
 #[test]
 fn an_overloaded_node_keeps_its_queues_short() {
-    for (timeout, work) in [(TIMEOUT, 100), (millis(500), 10)] {
+    for (timeout, window, work) in [(TIMEOUT, 25, 100), (millis(500), 10, 10)] {
         let mut member = Member::new();
         member.overload.on_expired(member.now, Command, timeout);
-        assert_eq!(member.window(TIMEOUT), work);
+        assert_eq!(member.window(TIMEOUT), window);
         assert!(!member.refuses(timeout, work - 1) && member.refuses(timeout, work));
         let is_late = |waited| {
             member
