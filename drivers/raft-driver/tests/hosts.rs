@@ -16,6 +16,7 @@ mod overload;
 mod quiet;
 mod repairs;
 mod restores;
+mod roles;
 mod rollouts;
 mod simulation;
 mod storage;

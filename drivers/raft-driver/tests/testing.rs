@@ -16,6 +16,7 @@ pub(crate) mod overload;
 mod read_back;
 mod recording;
 mod retries;
+mod roles;
 mod split;
 mod versions;
 

@@ -7,6 +7,7 @@ mod advice;
 mod example_loops;
 mod extremes;
 mod foreign_source;
+mod guarantees;
 mod length;
 mod no_panic;
 mod secrets;
@@ -80,6 +81,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     findings.extend(extremes::check(&files, &CORE_CRATES));
     findings.extend(advice::check(&files));
     findings.extend(example_loops::check(&files));
+    findings.extend(guarantees::check(&files)?);
     findings.extend(secrets::check(&files));
     findings.extend(seeds::check(&files));
     findings.extend(selections::check(&files)?);

@@ -37,6 +37,17 @@ fn board_that_reads_a_sensor_is_outvoted_as_leader_and_as_follower_and_goes_on()
 }
 
 #[test]
+fn new_board_that_reads_a_sensor_is_outvoted() {
+    let mut field = Field::house(1, 3);
+    let new = (field.leader() + 1) % 3;
+    field.boards[new].firmware.reading = 1;
+    field.erase(new);
+    field.settle();
+    diverge(&mut field, &[]);
+    assert_eq!(field.outvoted(), [new]);
+}
+
+#[test]
 fn outvoted_leader_does_not_pass_its_state_to_a_board_that_catches_up() {
     let mut field = Field::house(1, 3);
     let [wrong, late, other] = [0, 1, 2].map(|it| (field.leader() + it) % 3);

@@ -25,6 +25,29 @@ fn erased_board_joins_its_own_installation_beside_another() {
 }
 
 #[test]
+fn erased_leader_follower_and_later_member_wait_for_their_own_installation() {
+    for role in 0..3 {
+        let mut field = Field::new(1);
+        field.install("house", (4, 3), FIRST);
+        let erased = [field.leader(), (field.leader() + 1) % 3, 3][role];
+        assert_eq!(field.order(0, spend(100)), Some(900));
+        field.install("next door", (3, 3), FIRST);
+        field.is_in_range = true;
+
+        // It hears only the boards next door.
+        (0..4).for_each(|board| field.boards[board].node = None);
+        field.erase(erased);
+        field.run(10_000);
+        assert!(field.node(erased).raft().is_none());
+
+        let others = (0..4).filter(|board| *board != erased);
+        others.for_each(|board| field.start(board));
+        field.settle();
+        assert_eq!(field.credits(), [900, 900, 900, 900, 1000, 1000, 1000]);
+    }
+}
+
+#[test]
 fn new_installation_forms_beside_another() {
     for seeds in [1, 3] {
         let mut field = Field::house(1, 3);

@@ -188,6 +188,30 @@ fn wrong_settings_and_the_directory_of_a_node_are_refused() {
     }
 }
 
+#[slow]
+#[test]
+fn an_empty_host_does_not_join_a_cluster_of_another_name() {
+    let (root, all, log) = (
+        tempfile::tempdir().unwrap(),
+        addresses(2),
+        OwnLog::default(),
+    );
+    let first = log.within(|| builder(root.path(), 1).bootstrap(&all[..1]).unwrap());
+    first
+        .create::<Ledger>("a", Placement::any(1))
+        .wait()
+        .unwrap();
+    let stranger = Host::builder("staging", 2, root.path().join("2"));
+    let stranger = with_kinds(stranger, &Arc::default()).join(&all).unwrap();
+    wait_for(|| log.text().contains("staging").then_some(()));
+
+    let hasty = first.with_timeout(Duration::from_millis(500));
+    // Its outcome depends on the deadline, and the stranger stays out in any case.
+    let _ = hasty.add_host(2, &all[1].1).wait();
+    let status = stranger.status();
+    assert_eq!((status.cluster, status.has_joined), (None, false));
+}
+
 #[test]
 fn a_host_that_another_cluster_has_displaced_does_not_start_again() {
     let root = tempfile::tempdir().unwrap();

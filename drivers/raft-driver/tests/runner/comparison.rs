@@ -173,6 +173,16 @@ fn outvoted_board_serves_nothing_but_still_commits_until_it_agrees_again() {
     assert_eq!(group.read(nodes[wrong]), Ok(0));
 }
 
+#[test]
+fn new_board_that_differs_is_outvoted() {
+    let (mut group, mut nodes) = Group::new(1, 3).formed();
+    nodes.push(group.start(3, None));
+    group.sim.wait_until(&nodes, Handle::is_voter);
+    group.diverge(&[nodes[3]]);
+    assert_eq!(outvoted(&nodes), [3]);
+    assert_eq!(group.read(nodes[3]), Err(CallError::Outvoted));
+}
+
 #[slow]
 #[test]
 fn outvoted_leader_hands_over_to_the_majority() {

@@ -1,10 +1,10 @@
 //! The state that a board's application sees after a restart, and on a broken link.
 
 use raft_driver::Duration;
-use raft_driver::runner::Event;
+use raft_driver::runner::{Event, Handle};
 
 use super::hardware::id;
-use super::sim::{Sim, each_seed};
+use super::sim::{Sim, each_seed, leads};
 use super::states::{Ledger, Old};
 
 /// The seeds vary whether the others restart too, and whether the board has missed commands.
@@ -26,6 +26,48 @@ fn wait_for_current_skips_old_states_after_a_restart() {
         sim.cut_power(2);
         assert!(!node.is_current());
     });
+}
+
+#[slow]
+#[test]
+fn leader_follower_and_new_board_are_current_only_with_the_data() {
+    each_seed(4, |seed| {
+        let (mut sim, nodes) = Sim::trio(seed);
+        sim.commit(nodes[0], 7);
+        sim.erase(2);
+        let (nodes, count) = (sim.start_all::<Old>(), sim.tally.count.get());
+        assert!(sim.run_until(30_000, |_| {
+            let mut current = nodes.iter().filter(|node| node.is_current());
+            assert!(current.all(|node| node.peek(Ledger::count) >= Some(count)));
+            nodes.iter().all(|node| node.is_current())
+        }));
+        assert!(nodes.into_iter().any(leads));
+    });
+}
+
+#[slow]
+#[test]
+fn erased_leader_follower_and_later_member_wait_for_their_group() {
+    for role in 0..3 {
+        let mut sim = Sim::new(1);
+        let mut nodes = [0, 1, 2, 3].map(|board| sim.start_large::<Old>(board));
+        sim.wait_until(&nodes, Handle::is_voter);
+        sim.commit(nodes[0], 3);
+        let leader = nodes.into_iter().position(leads).unwrap();
+        let erased = [leader, (leader + 1) % 3, 3][role];
+
+        (0..4).for_each(|board| sim.cut_power(board));
+        sim.erase(erased);
+        nodes[erased] = sim.start_large(erased);
+        sim.run(15_000);
+        assert!(nodes[erased].status().is_none());
+
+        for board in (0..4).filter(|board| *board != erased) {
+            nodes[board] = sim.start_large(board);
+        }
+        sim.wait_until(&nodes, Handle::is_current);
+        assert_eq!(nodes[erased].peek(Ledger::count), Some(3));
+    }
 }
 
 #[test]

@@ -1,17 +1,25 @@
 //! A database that outlives its node: restores, readiness, comparisons and kept answers.
 
+use std::collections::BTreeSet;
 use std::io;
+use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_driver::GroupId;
 use raft_driver::node_io::testing::Fault;
-use raft_driver::server::{Context, Error, Handle, Settings, SmallGroups, StateMachine, Streamed};
+use raft_driver::server::{
+    Context, Error, Handle, Settings, SmallGroups, StateMachine, Streamed, Waiting,
+};
 use raft_driver::testing::{Cluster, DifferenceKind, check_state_by};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
 use super::SECOND;
+use super::fields::{Set, SetIfAbsent};
+use super::overload::{CAPACITY, COMMAND_TIME, Clients, TICK};
 use crate::common::assert_says;
 
 #[derive(Default)]
@@ -36,6 +44,19 @@ pub(crate) struct Database<const VERSION: u8 = 0> {
 impl<const VERSION: u8> Database<VERSION> {
     pub(crate) fn rows(&self) -> Vec<u64> {
         self.tables.lock().unwrap().rows.clone()
+    }
+
+    /// A connection of a program that stores wrong rows.
+    pub(super) fn faulty(&self) -> Self {
+        Database {
+            error: 1,
+            ..self.clone()
+        }
+    }
+
+    /// Replaces the disk.
+    pub(super) fn clear(&self) {
+        *self.tables.lock().unwrap() = Tables::default();
     }
 }
 
@@ -185,7 +206,7 @@ fn a_member_with_a_new_disk_is_ready_only_with_its_rows_even_while_a_call_waits(
     let wiped = cluster.leader() % 3 + 1;
     cluster.wipe(wiped);
     let database = &databases[wiped as usize];
-    *database.tables.lock().unwrap() = Tables::default();
+    database.clear();
     cluster.restart(wiped);
     cluster.set_command_time(wiped, SECOND / 20);
     let node = cluster.handle(wiped);
@@ -260,10 +281,7 @@ fn a_new_leader_is_ready_only_when_it_stays_so() {
 fn a_database_that_differs_is_outvoted_and_one_with_another_layout_is_not() {
     let (mut cluster, databases) = start(3, Settings::new());
     databases[2].tables.lock().unwrap().layout = 9;
-    let faulty = Database {
-        error: 1,
-        ..databases[3].clone()
-    };
+    let faulty = databases[3].faulty();
     cluster.restart_as(3, move |_| Database::<0>::clone(&faulty));
     cluster.run_for(3 * SECOND);
     insert(&mut cluster, [1]);
@@ -377,4 +395,105 @@ fn a_member_that_has_stopped_first_catches_up_from_the_log_after_an_orderly_rest
     assert_eq!(cluster.assert_converged_by(Database::rows), [1, 2]);
     assert!(cluster.handle(3).status().snapshot_index > 0);
     assert_eq!(cluster.handle(1).status().counters.snapshots_installed, 0);
+}
+
+#[slow]
+#[test]
+fn a_flooded_database_serves_its_capacity_and_is_scanned_rarely() {
+    let (mut cluster, _) = start::<0>(3, Settings::new());
+    for id in 1..=3 {
+        cluster.set_command_time(id, COMMAND_TIME);
+        cluster.delay_jobs(id, "save", 2 * SECOND);
+    }
+    let (node, mut clients) = (cluster.handle(1), Clients::new());
+    let mut scans = BTreeSet::new();
+    for tick in 0..1500 {
+        if tick == 200 {
+            clients.outcomes();
+        }
+        clients.call(2 * CAPACITY / 10, || node.execute(&1));
+        cluster.run_for(TICK);
+        scans.extend(node.status().verification.map(|it| it.index));
+    }
+    let outcomes = clients.outcomes();
+    assert!(
+        outcomes.ok >= 130 * CAPACITY * 9 / 10 && outcomes.busy > 0,
+        "{outcomes:?}"
+    );
+    // After a scan of two seconds, the next is due in 200.
+    assert_eq!(scans.len(), 1);
+}
+
+#[slow]
+#[test]
+fn databases_without_a_majority_refuse_commands_and_reads() {
+    let mut cluster = Cluster::new(3, |error| Database::<0> {
+        error,
+        ..Database::default()
+    });
+    insert(&mut cluster, [1]);
+    cluster.run_for(super::comparison::MINUTE);
+    for id in 1..=3 {
+        let (node, refusal) = (
+            cluster.handle(id),
+            Error::Unavailable(Waiting::StatesDiffer),
+        );
+        assert_eq!(cluster.block_on(node.read(|_| ())), Err(refusal.clone()));
+        assert_eq!(cluster.block_on(node.execute(&2)), Err(refusal));
+    }
+}
+
+/// The database behind commands of another type, each of which adds the row 1.
+struct Commanded<C>(Database, PhantomData<C>);
+
+impl<C: Serialize + DeserializeOwned + Send + 'static> StateMachine for Commanded<C> {
+    type Command = C;
+    type Answer = bool;
+    type Snapshot = Streamed;
+
+    fn apply(&mut self, _: C, context: &Context) -> bool {
+        self.0.apply(1, context)
+    }
+
+    fn freeze(&self) -> Streamed {
+        self.0.freeze()
+    }
+
+    fn restore(&mut self, snapshot: Streamed) -> io::Result<()> {
+        self.0.restore(snapshot)
+    }
+
+    fn applied_index(&self) -> Option<u64> {
+        self.0.applied_index()
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.0.owner()
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.0.set_owner(cluster)
+    }
+}
+
+#[test]
+fn a_database_stops_at_a_command_of_which_it_would_drop_a_field() {
+    let make = |_| Commanded::<SetIfAbsent>(Database::default(), PhantomData);
+    let (mut cluster, old) = (Cluster::new(3, make), Database::<0>::default());
+    let connection = old.clone();
+    cluster.restart_as(3, move |_| {
+        Commanded::<Set>(connection.clone(), PhantomData)
+    });
+    let (address, if_absent) = ("a".into(), true);
+    let call = cluster
+        .handle(1)
+        .execute(&SetIfAbsent { address, if_absent });
+    assert_eq!(cluster.block_on(call), Ok(true));
+
+    cluster.run_for(SECOND);
+    assert_says(
+        cluster.stop_reason(3).unwrap(),
+        "would ignore the field `if_absent`",
+    );
+    assert_eq!(old.rows(), [0; 0]);
 }

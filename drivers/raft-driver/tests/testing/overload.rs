@@ -282,18 +282,21 @@ fn slow_transactions_of_any_size_stay_large() {
 #[slow]
 #[test]
 fn a_burst_needs_few_slow_transactions() {
-    let mut trio = Trio::new();
-    for id in 1..=3 {
-        trio.cluster.set_command_time(id, Duration::ZERO);
-        trio.cluster.delay_jobs(id, "apply", SECOND);
+    // A node takes few turns during the shorter ones, so it hardly sees them pause.
+    for time in [SECOND, SECOND / 5, SECOND * 3 / 20, SECOND / 10] {
+        let mut trio = Trio::new();
+        for id in 1..=3 {
+            trio.cluster.set_command_time(id, Duration::ZERO);
+            trio.cluster.delay_jobs(id, "apply", time);
+        }
+        let node = trio.node(0);
+        for _ in 0..3 {
+            trio.cluster.block_on(node.execute(&trio.command)).unwrap();
+        }
+        trio.clients[0].call(5000, || node.execute(&trio.command));
+        trio.cluster.run_for(by_protocol!(6, 8) * time);
+        assert_eq!(trio.outcomes()[0].ok, 5000, "{time:?}");
     }
-    let node = trio.node(0);
-    for _ in 0..3 {
-        trio.cluster.block_on(node.execute(&trio.command)).unwrap();
-    }
-    trio.clients[0].call(5000, || node.execute(&trio.command));
-    trio.cluster.run_for(by_protocol!(6, 8) * SECOND);
-    trio.clients[0].assert_served(5000);
 }
 
 #[test]
