@@ -83,8 +83,9 @@ impl Blocks {
     };
 
     fn free_address(&mut self) -> io::Result<SocketAddr> {
-        let is_free =
-            |it: &SocketAddr| TcpListener::bind(it).is_ok() && UdpSocket::bind(it).is_ok();
+        let is_free = |it: &SocketAddr| {
+            TcpListener::bind(it).map(release).is_ok() && UdpSocket::bind(it).is_ok()
+        };
         loop {
             if let Some(found) = self.unused.by_ref().map(address).find(is_free) {
                 return Ok(found);
@@ -108,6 +109,16 @@ impl Blocks {
     }
 }
 
+/// Frees a port at once. If another thread has just forked, its child has a copy of the socket until
+/// its `exec`, and closing alone would leave that copy listening.
+fn release(listener: TcpListener) {
+    #[cfg(unix)]
+    let _ = std::net::TcpStream::from(std::os::fd::OwnedFd::from(listener))
+        .shutdown(std::net::Shutdown::Both);
+    #[cfg(not(unix))]
+    drop(listener);
+}
+
 fn address(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
@@ -115,6 +126,16 @@ fn address(port: u16) -> SocketAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_probed_port_is_free_although_a_copy_of_its_socket_is_open() {
+        let address = free_address().unwrap();
+        let probe = TcpListener::bind(address).unwrap();
+        let _in_a_child = probe.try_clone().unwrap();
+        release(probe);
+        TcpListener::bind(address).unwrap();
+    }
 
     #[test]
     fn two_processes_never_choose_the_same_port() {
