@@ -11,6 +11,7 @@ mod memory;
 mod mirror;
 mod omission;
 mod page;
+mod panic_free;
 mod pieces;
 mod program;
 mod runner;
@@ -20,7 +21,7 @@ use std::fs;
 
 use anyhow::{Result, bail};
 
-use crate::sysroot::{CORTEX_M0, Sysroot};
+use crate::sysroot::Sysroot;
 use crate::tools::Context;
 use page::Table;
 pub(crate) use program::Size;
@@ -38,18 +39,17 @@ The compiler is `COMPILER`, with `opt-level = \"s\"` and `lto = \"fat\"`. With a
 treats the figures as limits, with a margin of one eighth.
 ";
 
-/// Compares the flash, RAM and stack sizes, and the list of unmeasured functions, with the page.
-/// CI has time to link the pieces for one CPU.
-pub(crate) fn compare_memory(context: &Context, sysroot: &Sysroot) -> Result<()> {
+/// Checks that nothing can panic. It also compares the tables that this yields with the page: the
+/// list of unmeasured functions, and the sizes of the runner.
+pub(crate) fn check_panics(context: &Context, sysroot: &Sysroot) -> Result<()> {
     compare(context, sysroot, &omission::exceptions(context)?)?;
     compare(context, sysroot, &runner::measure(context, sysroot)?)?;
-    let pieces = memory::measure(context, sysroot, &[CORTEX_M0])?;
-    compare(context, sysroot, &pieces)
+    panic_free::check(context, sysroot)
 }
 
-/// Compares what [`compare_memory`] leaves out: the pieces on both CPUs, and the instruction counts.
+/// Compares what [`check_panics`] leaves out: the sizes of the pieces, and the instruction counts.
 pub(crate) fn compare_rest(context: &Context, sysroot: &Sysroot) -> Result<()> {
-    let pieces = memory::measure(context, sysroot, &memory::TARGETS)?;
+    let pieces = memory::measure(context, sysroot)?;
     compare(context, sysroot, &pieces)?;
     compare(context, sysroot, &instructions::measure(context, sysroot)?)
 }
@@ -67,7 +67,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     // The pieces take longest by far, so let the other tables fail first.
     let instructions = instructions::measure(context, &sysroot)?;
     let runner = runner::measure(context, &sysroot)?;
-    let pieces = memory::measure(context, &sysroot, &memory::TARGETS)?;
+    let pieces = memory::measure(context, &sysroot)?;
     let tables = [pieces, runner, exceptions, instructions];
     match arguments {
         [] => tables

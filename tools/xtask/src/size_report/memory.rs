@@ -17,13 +17,13 @@ use anyhow::{Result, anyhow, ensure};
 
 use super::function;
 use super::mirror::Mirror;
-use super::page::{AT_LEAST, Table, figure};
+use super::page::{Table, figure};
 use super::pieces::{Piece, piece, pieces};
 use super::program::{Functions, Size};
 use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
 use crate::tools::{self, Context};
 
-pub(super) const TARGETS: [&str; 2] = [CORTEX_M0, CORTEX_M4];
+const TARGETS: [&str; 2] = [CORTEX_M0, CORTEX_M4];
 const MEANING: &str = "\
 Bytes. RAM is the state itself, on the target where it takes more. Flash is the code and the constants of all functions in a
 row, helpers for 64-bit arithmetic included: those that one usually needs, and in a row of their own the rest. Stack is what a
@@ -35,7 +35,10 @@ const TABLE: &str = "FUNCTIONS";
 /// The compiler flag that a minimal build adds to leave out optional code.
 const LEFT_OUT: &str = ", '--cfg=raft_core_no_lanes'";
 
-const MANIFEST: &str = r#"[package]
+/// The argument of cargo for the pieces that are built without the default features.
+pub(super) const WITHOUT_DEFAULTS: &str = "--no-default-features";
+
+pub(super) const MANIFEST: &str = r#"[package]
 name = "pieces"
 edition = "2024"
 [dependencies]
@@ -66,10 +69,10 @@ default = [
 ]
 "#;
 
-const PROGRAM: &str = r#"#![no_std]
-#![no_main]
-#![allow(unused_imports, dead_code)]
-use PACKAGE::*;
+/// A program consists of this text, the [`ITEMS`] and the [`HANDLER`].
+pub(super) const HEAD: &str = "#![no_std]\n#![no_main]\n#![allow(unused_imports, dead_code)]\n";
+
+const ITEMS: &str = r#"use PACKAGE::*;
 use core::hint::black_box;
 use core::sync::atomic::AtomicU8;
 
@@ -91,7 +94,9 @@ static FUNCTIONS: [Function; COUNT] = [LISTED];
 extern "C" fn _start() {
     black_box((&STATE, &FUNCTIONS));
 }
+"#;
 
+pub(super) const HANDLER: &str = r#"
 unsafe extern "C" {
     fn a_panic_is_reachable() -> !;
 }
@@ -104,10 +109,10 @@ fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
 "#;
 
 /// The empty program, which is the baseline for all pieces.
-const NOTHING: Piece = piece("core", "u8", &[]);
+pub(super) const NOTHING: Piece = piece("core", "u8", &[]);
 
 /// The negative control: this piece must fail to link.
-const CAN_PANIC: Piece = Piece {
+pub(super) const CAN_PANIC: Piece = Piece {
     functions: &["(|bytes| bytes[3]) as fn(&[u8]) -> u8"],
     ..NOTHING
 };
@@ -123,13 +128,12 @@ const DEPTHS: Piece = Piece {
     ..NOTHING
 };
 
-/// Links every piece for some of the [`TARGETS`], and reads its sizes. The cells of another target
-/// stay empty.
+/// Links every piece for the [`TARGETS`], and reads its sizes.
 ///
 /// # Errors
 ///
 /// A piece does not build, can panic, or has a stack without a limit.
-pub(super) fn measure(context: &Context, sysroot: &Sysroot, targets: &[&str]) -> Result<Table> {
+pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
     let mirror = Mirror::new(context, "pieces", &["pieces"])?;
     mirror.0.write("pieces/Cargo.toml", MANIFEST)?;
     for (index, piece) in [NOTHING, DEPTHS].iter().chain(pieces()).enumerate() {
@@ -142,11 +146,9 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot, targets: &[&str]) ->
         .zip(pieces())
         .filter(|(_, piece)| piece.is_bare)
         .map(|(index, _)| format!("--bin=piece-{index}"));
-    let bare: Vec<_> = iter::once("--no-default-features".into())
-        .chain(bare)
-        .collect();
+    let bare: Vec<_> = iter::once(WITHOUT_DEFAULTS.into()).chain(bare).collect();
     for arguments in [&[][..], &bare] {
-        let (success, output) = build(context, sysroot, &mirror, targets, arguments)?;
+        let (success, output) = build(context, sysroot, &mirror, &TARGETS, arguments)?;
         let has_failed = |index: &u32| output.contains(&format!("(bin \"piece-{index}\") due to"));
         let failed = (2..).zip(pieces()).filter(|(index, _)| has_failed(index));
         let failed: Vec<_> = failed.map(|(_, piece)| piece.state).collect();
@@ -156,7 +158,7 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot, targets: &[&str]) ->
         );
     }
 
-    for target in targets {
+    for target in TARGETS {
         let (functions, listed) = Functions::read(&program(context, target, 1), TABLE)?;
         let depths: Vec<_> = listed.iter().map(|at| functions.depth(*at)).collect();
         ensure!(
@@ -176,30 +178,31 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot, targets: &[&str]) ->
     ];
     let mut rows = vec![columns.map(str::to_owned).to_vec()];
     for (index, piece) in (2..).zip(pieces()) {
-        let [small, large] = TARGETS.map(|target| {
-            let price = || piece.price(context, target, index);
-            targets.contains(&target).then(price).transpose()
-        });
+        let [small, large] = TARGETS.map(|target| piece.price(context, target, index));
         let (small, large) = (small?, large?);
         let mut row = vec![
             piece.package.to_owned(),
             format!("`{}`{}", piece.state, piece.note),
         ];
-        let ram = small.iter().chain(&large).map(|it| it.ram).max();
-        let bound = if targets == TARGETS { "" } else { AT_LEAST };
-        row.push(format!("{bound}{}", figure(ram.unwrap_or_default())));
-        for price in [small, large] {
-            let sizes = price.map(|it| [it.flash, it.stack].map(figure));
-            row.extend(sizes.unwrap_or_default());
-        }
-        row.push(small.map_or(String::new(), |it| format!("`{}`", it.deepest)));
+        row.push(figure(small.ram.max(large.ram)));
+        row.extend([small.flash, small.stack, large.flash, large.stack].map(figure));
+        row.push(format!("`{}`", small.deepest));
         rows.push(row);
     }
 
     mirror
         .0
         .write("pieces/src/bin/piece-0.rs", &CAN_PANIC.program())?;
-    let (success, output) = build(context, sysroot, &mirror, targets, &[])?;
+    check_control(build(context, sysroot, &mirror, &TARGETS, &[])?)?;
+    Ok(Table {
+        heading: "Memory",
+        meaning: MEANING,
+        rows,
+    })
+}
+
+/// Fails unless the build with [`CAN_PANIC`] has failed for its panic.
+pub(super) fn check_control((success, output): (bool, String)) -> Result<()> {
     ensure!(
         !success,
         "a function that can panic was linked, so the check is vacuous"
@@ -212,11 +215,7 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot, targets: &[&str]) ->
         "   none of {} pieces can panic; negative control: what can does not link",
         pieces().count()
     );
-    Ok(Table {
-        heading: "Memory",
-        meaning: MEANING,
-        rows,
-    })
+    Ok(())
 }
 
 /// What a piece takes, in bytes.
@@ -231,6 +230,10 @@ struct Price {
 
 impl Piece {
     fn program(&self) -> String {
+        format!("{HEAD}{}{HANDLER}", self.items())
+    }
+
+    pub(super) fn items(&self) -> String {
         let value = |function: &&str| match function::method(function) {
             Some(_) => format!("<{}>::{function}", self.state),
             None => function.to_string(),
@@ -239,7 +242,7 @@ impl Piece {
         let listed: String = listed
             .map(|function| format!("Function({function} as *const ()),"))
             .collect();
-        PROGRAM
+        ITEMS
             .replace("PACKAGE", &self.package.replace('-', "_"))
             .replace("TYPE", self.state)
             .replace("COUNT", &self.functions.len().to_string())
@@ -287,7 +290,7 @@ fn program(context: &Context, target: &str, index: usize) -> PathBuf {
 }
 
 /// Whether all programs can be linked, and what the compiler said.
-fn build(
+pub(super) fn build(
     context: &Context,
     sysroot: &Sysroot,
     mirror: &Mirror,
@@ -299,7 +302,7 @@ fn build(
     cargo.args(targets.iter().flat_map(|target| ["--target", target]));
     // Emitting frame sizes needs an unstable compiler flag.
     let mut flags = "'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'".to_owned();
-    if !arguments.is_empty() {
+    if arguments.iter().any(|it| it == WITHOUT_DEFAULTS) {
         flags += LEFT_OUT;
     }
     cargo.arg("--config");

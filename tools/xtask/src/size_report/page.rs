@@ -2,15 +2,12 @@
 
 use std::fmt::Write;
 
-/// Begins a figure that is only a lower bound of the one on the page.
-pub(super) const AT_LEAST: &str = "at least ";
-
 /// A heading, what the figures mean, and the figures.
 pub(super) struct Table {
     pub(super) heading: &'static str,
     pub(super) meaning: &'static str,
     /// The first row names the columns. Numeric cells are measurements, and the others label the
-    /// row. An empty cell was not measured.
+    /// row.
     pub(super) rows: Vec<Vec<String>>,
 }
 
@@ -47,9 +44,7 @@ impl Table {
                 continue;
             };
             let is_well = |(old, new): (&String, &String)| match (number(old), number(new)) {
-                _ if new.is_empty() => true,
                 (Some(old), Some(new)) if !is_exact => new <= old + old / 8,
-                (Some(old), Some(bound)) if new.starts_with(AT_LEAST) => bound <= old,
                 _ => !is_exact || old == new,
             };
             if !old.iter().zip(row).all(is_well) {
@@ -81,10 +76,7 @@ pub(super) fn figure(number: u64) -> String {
 }
 
 fn number(cell: &str) -> Option<u64> {
-    cell.trim_start_matches(AT_LEAST)
-        .replace(',', "")
-        .parse()
-        .ok()
+    cell.replace(',', "").parse().ok()
 }
 
 /// What a row is about.
@@ -145,16 +137,6 @@ mod tests {
             &[["a", "1,000"], ["b", "8"], ["c", "1"]],
         ] {
             assert_eq!(table(other).differences(&page, true).len(), 1, "{other:?}");
-        }
-    }
-
-    #[test]
-    fn a_row_of_one_target_is_compared_as_far_as_it_is_measured() {
-        let page = "## Memory\n| piece | RAM | M0 | M4 |\n| a | 8 | 100 | 90 |\n";
-        for (ram, flash, count) in [(8, 100, 0), (4, 100, 0), (9, 100, 1), (8, 99, 1)] {
-            let mut now = table(&[["a", &format!("{AT_LEAST}{ram}")]]);
-            now.rows[1].extend([figure(flash), String::new()]);
-            assert_eq!(now.differences(page, true).len(), count, "{ram} {flash}");
         }
     }
 

@@ -24,6 +24,8 @@ mod replication_crdt;
 mod replication_driver;
 mod resilience_core;
 
+pub(super) use clocks::CRITICAL_SECTION;
+
 /// Functions that are used together.
 #[derive(Clone, Copy)]
 pub(super) struct Piece {

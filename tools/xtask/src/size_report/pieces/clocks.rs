@@ -3,7 +3,7 @@
 use super::{Piece, piece};
 
 /// Where there is no compare-and-swap, the board says how interrupts are switched off.
-pub(super) const CRITICAL_SECTION: &str = "\
+pub(in crate::size_report) const CRITICAL_SECTION: &str = "\
 #[unsafe(no_mangle)] fn _critical_section_1_0_acquire() { black_box(()) }
 #[unsafe(no_mangle)] fn _critical_section_1_0_release(_: ()) { black_box(()) }";
 
