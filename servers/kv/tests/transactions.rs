@@ -13,6 +13,7 @@ use crate::support::{
 for_both! {
     a_transaction_takes_place_whole_and_is_answered_in_order;
     a_transaction_whose_watched_keys_were_touched_does_not_take_place;
+    #[slow] a_script_does_not_run_after_a_watched_key_has_expired;
     unwatch_outside_a_transaction_forgets_the_keys;
     a_transaction_goes_to_the_leader_and_reaches_everybody;
     a_lock_comes_with_a_number_that_only_grows;
@@ -198,6 +199,24 @@ fn a_transaction_whose_watched_keys_were_touched_does_not_take_place(protocol: &
     node.end();
     node.start_and_lead();
     assert_eq!(node.call(&["MGET", "a", "seen", "done"]), keys);
+}
+
+/// The node answers the `PING`s before it runs the script, so the key often expires in between.
+fn a_script_does_not_run_after_a_watched_key_has_expired(protocol: &str) {
+    let node = Node::alone(protocol);
+    let mut client = node.connect();
+    let mut transaction = vec!["MULTI", "EVAL return(redis.call('exists',KEYS[1])) 1 lock"];
+    transaction.extend(["PING"; 1000].into_iter().chain(["EXEC"]));
+    let mut aborted = 0;
+    while aborted < 25 {
+        if pipeline(&mut client, &["WATCH lock", "EXISTS lock"])[1] == ":0" {
+            pipeline(&mut client, &["UNWATCH", "SET lock 1 PX 80"]);
+            continue;
+        }
+        let answer = pipeline(&mut client, &transaction).pop().unwrap();
+        assert_ne!(answer.lines().next(), Some(":0"));
+        aborted += usize::from(answer == "null");
+    }
 }
 
 fn unwatch_outside_a_transaction_forgets_the_keys(protocol: &str) {

@@ -165,8 +165,12 @@ impl Service<'_> {
 
         let engine = &*self.engine;
         let mut attempt = Attempt::new(engine.store(), ahead, engine.hub(), engine.time());
-        // If a write in flight changes a watched key, `EXEC` fails with a null reply.
-        if !watching.keys().all(|key| attempt.watch(key)) {
+        // `EXEC` fails with a null reply if a write in flight changes a watched key. It also fails if
+        // one has expired by the attempt's time, which is later than that of its first check.
+        let (time, term) = (attempt.now().time, engine.term_number());
+        if !watching.is_unmodified(engine.store(), time, term)
+            || !watching.keys().all(|key| attempt.watch(key))
+        {
             Encoder::new(&mut reply, protocol).null_array();
             return Speculation::Known(reply);
         }
