@@ -58,6 +58,11 @@ impl Shedding {
     /// Prolongs an overload in which calls that it may refuse have waited. `waiting` is the
     /// shortest timeout of the calls that still wait.
     pub(super) fn review(&mut self, until: Instant, waiting: Option<Duration>) {
+        // Dropped calls are only counted while calls wait. The next count finds those of several
+        // reviews, which seem to have waited longer than they have, so it must not be a majority.
+        if waiting.is_none() {
+            self.dropped_excess = i64::MIN;
+        }
         if self.has_waited {
             self.until = until;
             self.has_waited = waiting.is_some_and(|timeout| timeout <= self.timeout_max);
