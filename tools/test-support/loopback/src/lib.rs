@@ -109,8 +109,8 @@ impl Blocks {
     }
 }
 
-/// Frees a port at once. If another thread has just forked, its child has a copy of the socket until
-/// its `exec`, and closing alone would leave that copy listening.
+/// Frees a port at once. If another thread has just forked, its child has a copy of the socket
+/// until its `exec`, and closing alone would leave that copy listening.
 fn release(listener: TcpListener) {
     #[cfg(unix)]
     let _ = std::net::TcpStream::from(std::os::fd::OwnedFd::from(listener))

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::Loop;
 use crate::server::calls::call::Reply;
 
-/// The loop handles no frame and no timer while it waits, so this is less than a quick job may take.
+/// The loop handles no frame or timer while it waits, so this is less than a quick job may take.
 const WAIT_MAX: Duration = Duration::from_millis(1);
 /// Callers that never return cause one wait in this many batches.
 const PAUSE_MAX: u32 = 128;
@@ -99,7 +99,7 @@ impl Loop {
 mod tests {
     use super::*;
 
-    /// Answers this many batches of 64 callers, and returns how many of them were followed by a wait.
+    /// Answers this many batches of 64 callers, and returns how many waits have followed.
     fn waits(gathering: &mut Gathering, batches: u32, missing: u64) -> u32 {
         let mut waits = 0;
         for _ in 0..batches {
