@@ -6,7 +6,7 @@ use std::{io, thread};
 
 use raft_driver::server::{Builder, Commands, Context, StateMachine};
 
-use super::cluster::{NAME, SETTINGS, ended, status_when};
+use super::cluster::{ADMITTING, NAME, ended, status_when};
 
 /// Each command waits for a permit, takes longer than a batch may, and returns its index.
 struct Slow(Receiver<()>);
@@ -38,7 +38,7 @@ impl StateMachine for Slow {
 #[test]
 fn a_slow_batch_ends_and_shows_its_answers_and_its_index_before_the_next() {
     let (directory, (sender, receiver)) = (tempfile::tempdir().unwrap(), channel());
-    let builder = Builder::new(NAME, 1, &directory).settings(SETTINGS);
+    let builder = Builder::new(NAME, 1, &directory).settings(ADMITTING);
     let node = (builder.bootstrap(&[(1, "127.0.0.1:0")], Slow(receiver))).unwrap();
     // It is dropped before the node, which waits for `apply`.
     let permits = sender;
@@ -88,7 +88,7 @@ impl StateMachine for SlowCommit {
 fn a_batch_with_a_slow_commit_takes_commands_for_many_times_as_long() {
     let (directory, (sender, receiver)) = (tempfile::tempdir().unwrap(), channel());
     drop(sender);
-    let builder = Builder::new(NAME, 1, &directory).settings(SETTINGS);
+    let builder = Builder::new(NAME, 1, &directory).settings(ADMITTING);
     let state = SlowCommit(Slow(receiver), Vec::new());
     let node = builder.bootstrap(&[(1, "127.0.0.1:0")], state).unwrap();
     for _ in 0..2 {

@@ -38,6 +38,10 @@ pub(super) const SETTINGS: Settings = Settings::new()
     .command_bytes_max(COMMAND_BYTES_MAX)
     .window_bytes(8 * COMMAND_BYTES_MAX)
     .snapshot_log_bytes_min(128 << 10);
+/// For a test whose commands must enter the log while the state is blocked. A node admits only the
+/// work of a quarter of its longest election timeout, and a busy machine makes commands seem slow.
+pub(super) const ADMITTING: Settings =
+    SETTINGS.election_timeout(Duration::from_millis(150), Duration::from_millis(2400));
 
 /// The result of a call that has no deadline of its own.
 #[track_caller]

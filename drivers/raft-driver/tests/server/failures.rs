@@ -9,8 +9,8 @@ use std::sync::mpsc::{Receiver, channel};
 use raft_driver::server::{Context, Error, Event, StateMachine, Stop, Waiting};
 
 use super::cluster::{
-    Cluster, ELECTION_TIMEOUT_MAX, SETTINGS, SHORT, Site, assert_says, copy_directory, ended,
-    event, lines, pad_until, padding, push, snapshot, status_when, stop_of, wait_for,
+    ADMITTING, Cluster, ELECTION_TIMEOUT_MAX, SETTINGS, SHORT, Site, assert_says, copy_directory,
+    ended, event, lines, pad_until, padding, push, snapshot, status_when, stop_of, wait_for,
 };
 use super::ledger::{Command, Fault, Hook};
 
@@ -249,8 +249,8 @@ fn a_long_batch_shows_its_progress_after_each_command() {
 
     let (site, (permit, permits)) = (Site::tcp(), channel());
     let members = [(1, site.address(1))];
-    let node = site.builder(1).bootstrap(&members, Gate(permits.into()));
-    let node = node.unwrap();
+    let builder = site.builder(1).settings(ADMITTING);
+    let node = builder.bootstrap(&members, Gate(permits.into())).unwrap();
     permit.send(()).unwrap();
     let first = node.execute(&()).wait().unwrap();
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use raft_driver::server::{Context, InMemory};
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Site, status_when, wait_for};
+use super::cluster::{ADMITTING, SETTINGS, Site, status_when, wait_for};
 
 /// Counts its commands. With a gate, each of them reports its start and waits for a permit.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -37,18 +37,22 @@ impl InMemory for Gated {
 
 #[test]
 fn a_shutdown_waits_only_for_the_current_command_and_loses_none() {
-    // The node admits only as many commands as it expects to apply soon, and a busy machine makes
-    // the first one seem slow.
     const BATCH: u64 = 3;
     // Commands with keys take another path through a run.
     for has_keys in [false, true] {
         let site = Site::tcp();
-        let start = |state| site.builder(1).bootstrap(&site.all[..1], state).unwrap();
+        let start = |settings, state| {
+            let builder = site.builder(1).settings(settings);
+            builder.bootstrap(&site.all[..1], state).unwrap()
+        };
         let ((starts, started), (permit, permits)) = (mpsc::channel(), mpsc::channel());
-        let node = start(Gated {
-            applied: 0,
-            gate: Some(Arc::new(Mutex::new(Gate { starts, permits }))),
-        });
+        let node = start(
+            ADMITTING,
+            Gated {
+                applied: 0,
+                gate: Some(Arc::new(Mutex::new(Gate { starts, permits }))),
+            },
+        );
 
         // While the first command runs, the others gather in one batch.
         let _first = node.execute(&());
@@ -68,7 +72,7 @@ fn a_shutdown_waits_only_for_the_current_command_and_loses_none() {
         shutdown.wait().unwrap();
         assert_eq!(started.try_iter().count(), 0);
 
-        let restarted = start(Gated::default());
+        let restarted = start(SETTINGS, Gated::default());
         assert_eq!(restarted.read(|it| it.applied).wait(), Ok(1 + BATCH));
     }
 }
