@@ -1,6 +1,7 @@
 //! Tests of the demo as users run it, and of the same processes under fault injection.
 
-#[macro_use]
+// `#[test]` stays the standard one, so the optimised build runs the quick tests too.
+#[macro_use(slow)]
 extern crate test_tiers;
 
 mod books;

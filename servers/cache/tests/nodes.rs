@@ -1,6 +1,7 @@
 //! End-to-end tests, most with real processes. They make no assertions on timing.
 
-#[macro_use]
+// `#[test]` stays the standard one, so the optimised build runs the quick tests too.
+#[macro_use(slow)]
 extern crate test_tiers;
 
 mod pipelines;

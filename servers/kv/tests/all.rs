@@ -2,7 +2,8 @@
 
 #![allow(clippy::disallowed_methods, reason = "these tests run in real time")]
 
-#[macro_use]
+// `#[test]` stays the standard one, so the optimised build runs the quick tests too.
+#[macro_use(long, slow)]
 extern crate test_tiers;
 
 mod addresses;

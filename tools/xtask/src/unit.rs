@@ -83,7 +83,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
 /// The arguments with which kv's unit tests run the seeds of its simulation.
 pub(crate) const KV_SEEDS: [&str; 3] = ["simulation::seeds::", "--ignored", "--nocapture"];
 
-/// Runs those seeds in the build of `cargo test`. With `-p kv`, cargo would build kv again.
+/// Runs those seeds with the libraries of `cargo test`. With `-p kv`, cargo would build kv again.
 pub(crate) fn kv_simulation(context: &Context) -> Result<()> {
     let is_kv = |artifact: &Value| artifact["target"]["name"] == "kv";
     let program = test_programs(&mut context.cargo(&["test", "--lib"]), is_kv)?.pop();
@@ -125,9 +125,9 @@ fn test_program_flags(context: &Context) -> Result<Vec<String>> {
     Ok(names.iter().map(|name| format!("--test={name}")).collect())
 }
 
-/// The unit and documentation tests in library targets of members that are not default ones.
+/// The unit and documentation tests in the library targets that a plain `cargo test` leaves out.
 ///
-/// `--lib` also selects the default members' unit tests. So these use the build of `cargo test`,
+/// `--lib` also selects the other unit tests. So these use the build of `cargo test`,
 /// which has those already.
 fn other_library_tests(context: &Context, scratch: &Scratch) -> Result<Vec<Command>> {
     let packages = with_library_tests(context)?;
@@ -136,14 +136,15 @@ fn other_library_tests(context: &Context, scratch: &Scratch) -> Result<Vec<Comma
         cargo.args(workspace::selection(&packages));
         cargo
     };
+    let is_left_out = |package: &Package| !(package.is_default && package.has_library_tests);
     let is_other = |artifact: &Value| {
         let has_it = |package: &Package| package.metadata["id"] == artifact["package_id"];
-        packages.iter().any(|it| !it.is_default && has_it(it))
+        packages.iter().any(|it| is_left_out(it) && has_it(it))
     };
     let mut programs = test_programs(&mut cargo("--lib"), is_other)?;
     // Cargo cannot leave out the documentation tests of a selected package, so a wrapper does.
-    let default_members = packages.iter().filter(|it| it.is_default);
-    let names: Vec<_> = default_members.map(|it| it.name.as_str()).collect();
+    let tested = packages.iter().filter(|it| !is_left_out(it));
+    let names: Vec<_> = tested.map(|it| it.name.as_str()).collect();
     let skip = format!("case $CARGO_PKG_NAME in {}) exit 0;; esac", names.join("|"));
     let rustdoc = scratch.script(
         "rustdoc",
