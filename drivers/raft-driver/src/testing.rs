@@ -49,6 +49,7 @@
 mod check;
 pub(crate) mod cluster;
 mod difference;
+#[cfg(feature = "host")]
 mod hosts;
 mod network;
 mod nodes;
@@ -59,6 +60,7 @@ pub use check::{check_state, check_state_by};
 pub use cluster::Cluster as ClusterOf;
 pub(crate) use cluster::refuse_to_block;
 pub use difference::{Difference, DifferenceKind};
+#[cfg(feature = "host")]
 pub use hosts::Hosts;
 #[doc(hidden)]
 pub use network::Chaos;

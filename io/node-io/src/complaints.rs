@@ -3,10 +3,11 @@
 //! The peer connections log refusals and failures through `Complaints`, and so do the drivers and
 //! servers. A suppressed warning is still logged at the debug level.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use crate::sorted::SortedMap;
 
 /// The minimum interval between two identical warnings.
 const QUIET_TIME: Duration = Duration::from_secs(60);
@@ -20,7 +21,7 @@ const LINES_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub struct Complaints(
     /// When each recent warning was logged, by its remote address, if any, and its text.
-    Mutex<BTreeMap<(Option<IpAddr>, String), Instant>>,
+    Mutex<SortedMap<(Option<IpAddr>, String), Instant>>,
 );
 
 impl Complaints {

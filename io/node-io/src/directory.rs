@@ -8,13 +8,13 @@
 mod access;
 mod rename;
 
-use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::io::{Error, ErrorKind, Read as _, Result, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::background::{Background, Job, Zeroing, is_unlinked};
+use crate::sorted::SortedMap;
 use crate::{descriptors, private};
 use rename::rename;
 
@@ -87,7 +87,7 @@ pub trait Directory {
 pub struct Folder {
     path: PathBuf,
     /// The files that are kept open: the one that was written last, and any with unsynced writes.
-    files: BTreeMap<String, Open>,
+    files: SortedMap<String, Open>,
     /// `None` for an unlocked folder, which also has no background thread.
     lock: Option<Arc<Lock>>,
     /// Whether only the owner may access the files that are written.
@@ -181,7 +181,7 @@ impl Folder {
         }
         Folder {
             path,
-            files: BTreeMap::new(),
+            files: SortedMap::new(),
             lock: None,
             is_private: false,
             options: private::options(),
@@ -279,7 +279,7 @@ impl Clone for Folder {
     fn clone(&self) -> Self {
         Folder {
             path: self.path.clone(),
-            files: BTreeMap::new(),
+            files: SortedMap::new(),
             lock: self.lock.clone(),
             is_private: self.is_private,
             options: self.options.clone(),

@@ -40,6 +40,12 @@ pub mod net;
 pub mod peer;
 pub mod private;
 pub mod snapshot;
+#[doc(hidden)]
+#[allow(
+    missing_docs,
+    reason = "the calls are those of the standard collections"
+)]
+pub mod sorted;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod text;

@@ -9,13 +9,13 @@
 //! and one is written only when all before it are durable. The journal is therefore damaged if a
 //! number is missing before a later header, or before the number that the manifest calls durable.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 use super::batch::{self, Batch, HEADER_BYTES, Header, Record};
 use super::manifest::{self, Manifest};
 use super::{BLOCK_BYTES, Position, segments};
+use crate::sorted::SortedSet;
 use crate::{Directory, Error};
 
 /// The size of a scan's reads: small enough to stay in the CPU's cache until it is checksummed.
@@ -220,9 +220,9 @@ pub(super) fn scan(
 /// Keeps a text for the rest of the process, as the cause of an [`Error::Damaged`] requires. Equal
 /// texts are kept once, so repeated attempts to open a damaged journal take no further memory.
 fn intern(text: String) -> &'static str {
-    static TEXTS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    static TEXTS: Mutex<SortedSet<&'static str>> = Mutex::new(SortedSet::new());
     let mut texts = TEXTS.lock().unwrap_or_else(PoisonError::into_inner);
-    let known = texts.get(text.as_str()).copied();
+    let known = texts.iter().copied().find(|known| *known == text);
     let text = known.unwrap_or_else(|| text.leak());
     texts.insert(text);
     text

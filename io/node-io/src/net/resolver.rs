@@ -3,12 +3,13 @@
 //! Answers are not cached: every dial asks again, so a peer that has moved is found at once. Only
 //! when no answer comes does the caller get the address at which it last verified the peer.
 
-use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 use std::{io, slice, thread};
+
+use crate::sorted::SortedMap;
 
 /// How long an answer that came too late for its own dial is kept for the next one.
 const LATE_ANSWER_AGE_MAX: Duration = Duration::from_secs(10);
@@ -38,7 +39,7 @@ impl Addresses {
 /// A name has one lookup at a time, on a thread of its own. Names are never dropped, so use it for
 /// the addresses of members, and not for text that clients choose.
 #[derive(Clone, Debug, Default)]
-pub struct Resolver(Arc<Mutex<BTreeMap<String, Name>>>);
+pub struct Resolver(Arc<Mutex<SortedMap<String, Name>>>);
 
 impl Resolver {
     /// How long a lookup is waited for if an address is remembered.
@@ -87,7 +88,7 @@ impl Resolver {
         spawned.map(drop)
     }
 
-    fn names(&self) -> MutexGuard<'_, BTreeMap<String, Name>> {
+    fn names(&self) -> MutexGuard<'_, SortedMap<String, Name>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

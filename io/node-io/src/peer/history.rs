@@ -13,13 +13,13 @@
 //! - `rolled-back ID CLUSTER`, once the peer `ID` has shown the directory to be an older copy.
 //! - `upgraded`, which releases 3 to 8 have written. It is skipped.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use quorum::NodeId;
 
 use super::Sighting;
 use super::greeting::is_plain;
+use crate::sorted::SortedMap;
 use crate::{Directory, Error, file};
 
 const FILE: &str = "peers";
@@ -33,7 +33,7 @@ pub struct History {
     /// The start numbers of this node, the oldest first.
     pub(super) starts: Vec<u64>,
     /// The start number that each member saw last. It is kept however many starts follow.
-    pub(super) start_seen_by: BTreeMap<NodeId, u64>,
+    pub(super) start_seen_by: SortedMap<NodeId, u64>,
     /// The latest sighting of each incarnation of each peer, the most recent last.
     pub(super) sightings: Vec<(NodeId, Sighting)>,
     /// The address that this node announced when it last met a member of its cluster.
@@ -85,7 +85,7 @@ impl History {
                 sighting.start, sighting.address
             );
         }
-        for (node, start) in &self.start_seen_by {
+        for (node, start) in self.start_seen_by.iter() {
             let _ = writeln!(text, "told {} {start:x}", node.value());
         }
         if let Some(address) = &self.settled {

@@ -18,7 +18,6 @@ mod succession;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::ops::DerefMut;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
@@ -34,6 +33,7 @@ use super::{Closed, Greeting, History, Lineage, Refusal, Settings, Stop};
 use super::{lineage, lock, probe};
 use crate::identity::check_program;
 use crate::net::Loopback;
+use crate::sorted::SortedSet;
 use crate::{ClusterId, Complaints, Directory, Error, Identity, random};
 pub(super) use succession::Source;
 use succession::{Stored, SuccessionState};
@@ -75,9 +75,9 @@ pub(super) struct State {
     history: History,
     /// Notifies the keeper thread of a change. Dropping it ends that thread.
     changed: Option<SyncSender<()>>,
-    pub(super) members: BTreeSet<NodeId>,
+    pub(super) members: SortedSet<NodeId>,
     /// The members that are dialled only when there is a frame for them.
-    on_demand: BTreeSet<NodeId>,
+    on_demand: SortedSet<NodeId>,
     /// Counts the changes of `members` and `on_demand`.
     pub(super) members_version: u64,
     /// The process that is connected under each peer's id.
@@ -379,8 +379,8 @@ impl State {
             stop: rolled_back.map(|(peer, _)| Stop::RolledBack { peer }),
             history,
             changed: None,
-            members: BTreeSet::new(),
-            on_demand: BTreeSet::new(),
+            members: SortedSet::new(),
+            on_demand: SortedSet::new(),
             members_version: 0,
             speakers: Speakers::default(),
             refusals: 0,

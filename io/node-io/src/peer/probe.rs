@@ -6,7 +6,6 @@
 //! stop. `Peers::open` starts the thread. It has its own sockets, so that every transport has the
 //! same behaviour, and it looks each name up afresh.
 
-use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::thread;
@@ -14,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use super::{Closed, Connection, Peers};
 use crate::descriptors::{is_shortage, wait_for_socket};
+use crate::sorted::SortedMap;
 
 /// The pause between two rounds of probes.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const PARALLEL_PROBES_MAX: usize = 16;
 /// Probes in rounds, until the node is dropped.
 pub(super) fn run(peers: &Peers) {
     // The addresses of other programs and earlier releases, each with the time of its last probe.
-    let mut paused: BTreeMap<String, Instant> = BTreeMap::new();
+    let mut paused: SortedMap<String, Instant> = SortedMap::new();
     while peers.state().is_open() {
         paused.retain(|_, since| since.elapsed() < FOREIGN_INTERVAL);
         let mut addresses = peers.state().addresses_to_probe();

@@ -9,7 +9,6 @@
 
 mod apart;
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -18,6 +17,7 @@ use quorum::NodeId;
 
 use super::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
 use super::{Closed, Connection, Dialer, Greeting, Peers, Phase, push_frame};
+use crate::sorted::SortedMap;
 
 /// The limit on frames that wait for the handshake with one node.
 const WAITING_FRAMES_MAX: usize = 16;
@@ -182,13 +182,13 @@ pub struct Sessions<P: Port> {
     /// When the sessions' timers are checked next.
     next_sweep: Instant,
     /// The accepted sessions, by their number.
-    incoming: BTreeMap<u64, Session<P::Remote>>,
-    outgoing: BTreeMap<NodeId, Outgoing<P::Remote>>,
+    incoming: SortedMap<u64, Session<P::Remote>>,
+    outgoing: SortedMap<NodeId, Outgoing<P::Remote>>,
     /// The probes that wait for their answers.
     probes: Vec<Session<P::Remote>>,
     /// The number of each member's last accepted session, if that has timed out. Its pings may only
     /// have waited behind a long frame that travels apart, and is still to arrive.
-    timed_out: BTreeMap<NodeId, u64>,
+    timed_out: SortedMap<NodeId, u64>,
 }
 
 impl<P: Port> Sessions<P> {
@@ -200,18 +200,18 @@ impl<P: Port> Sessions<P> {
             own: peers.identity().node,
             last_number: random,
             next_sweep: Instant::now(),
-            incoming: BTreeMap::new(),
-            outgoing: BTreeMap::new(),
+            incoming: SortedMap::new(),
+            outgoing: SortedMap::new(),
             probes: Vec::new(),
-            timed_out: BTreeMap::new(),
+            timed_out: SortedMap::new(),
         }
     }
 
     /// Ends the dialled sessions. The peers are told, so that they need not wait before they accept
     /// this node's next process.
     pub fn close(&mut self) {
-        let dialled = std::mem::take(&mut self.outgoing).into_values();
-        for session in dialled.filter_map(|outgoing| outgoing.session) {
+        let dialled = std::mem::take(&mut self.outgoing).into_iter();
+        for session in dialled.filter_map(|(_, outgoing)| outgoing.session) {
             self.port
                 .send_in_session(&session.remote, BYE, session.number, &[]);
         }
@@ -260,7 +260,7 @@ impl<P: Port> Sessions<P> {
 
         // Members are dialled even while there are no frames for them.
         let members = self.peers.state().members.clone();
-        for node in &members {
+        for node in members.iter() {
             if self.peers.state().is_kept_connected(*node) {
                 self.keep_outgoing(now, *node);
             }

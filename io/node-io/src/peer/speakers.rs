@@ -8,11 +8,10 @@
 //! answer to a challenge that was issued after the second process appeared proves that both are
 //! running. The second one is deferred until that answer arrives or the old connection times out.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use quorum::NodeId;
 
 use super::Refusal;
+use crate::sorted::{SortedMap, SortedSet};
 
 /// The limit on connections of non-members: nodes that wait to join, or were removed.
 const NON_MEMBERS_MAX: usize = 32;
@@ -37,7 +36,7 @@ struct Speaker {
 /// The current incoming connection of each node.
 #[derive(Debug, Default)]
 pub(super) struct Speakers {
-    speakers: BTreeMap<NodeId, Speaker>,
+    speakers: SortedMap<NodeId, Speaker>,
     last_ticket: u64,
 }
 
@@ -48,7 +47,7 @@ impl Speakers {
         &mut self,
         node: NodeId,
         process: u64,
-        members: &BTreeSet<NodeId>,
+        members: &SortedSet<NodeId>,
     ) -> Result<u64, Refusal> {
         if let Some(speaker) = self.speakers.get_mut(&node)
             && speaker.process != process

@@ -7,7 +7,6 @@
 //! no connection that could hide a mistake. A trial is repeated until the member accepts it, so an
 //! alarm ends by itself when either node gets the right files.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread;
@@ -18,6 +17,7 @@ use quorum::NodeId;
 use super::peers::State;
 use super::probe::in_parallel;
 use super::{Alarm, Peers};
+use crate::sorted::SortedMap;
 use crate::tls::{Tls, Verdict};
 
 /// Anyone can make an incoming TLS handshake fail, so that causes trials at most this often.
@@ -26,7 +26,7 @@ const DOUBT_INTERVAL: Duration = Duration::from_secs(5);
 /// What the trials have shown.
 #[derive(Debug, Default)]
 pub(super) struct Trials {
-    peers: BTreeMap<NodeId, Trial>,
+    peers: SortedMap<NodeId, Trial>,
     /// Whether this node's certificates have changed or expired since its start.
     has_changed: bool,
     has_expired: bool,
@@ -80,7 +80,7 @@ impl State {
     /// The members whose trial is due, with their addresses. Other nodes lose their alarms.
     fn due_trials(&mut self) -> Vec<(NodeId, SocketAddr)> {
         let mut due = Vec::new();
-        for (node, trial) in &mut self.trials.peers {
+        for (node, trial) in self.trials.peers.iter_mut() {
             if !self.members.contains(node) {
                 trial.is_refused = false;
             } else if trial.is_due {
@@ -130,7 +130,7 @@ pub(super) fn start(peers: Peers, tls: Tls) -> std::io::Result<()> {
             if may_doubt && std::mem::take(&mut state.trials.is_in_doubt) {
                 doubted_at = Some(Instant::now());
                 // The failure of a member without a connection is plain to see already.
-                for (node, trial) in &mut state.trials.peers {
+                for (node, trial) in state.trials.peers.iter_mut() {
                     trial.is_due |= state.speakers.contains(*node);
                 }
             }

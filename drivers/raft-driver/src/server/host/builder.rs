@@ -3,12 +3,12 @@
 //! The options that a host has in common with a standalone node are kept in a `server::Builder`.
 //! `into_setup` validates the rest, and `runtime::start` starts the threads.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fmt, io};
 
 use node_io::Folder;
 use node_io::peer::{Lineage, Succession};
+use node_io::sorted::SortedMap;
 use quorum::NodeId;
 use raft_core::GroupId;
 
@@ -220,7 +220,7 @@ impl Builder {
     ///
     /// As [`bootstrap`](Self::bootstrap).
     pub fn start(self) -> io::Result<Host> {
-        self.launch(BTreeMap::new())
+        self.launch(SortedMap::new())
     }
 
     /// A dry run of [`Host::restore`] in a new cluster of these `hosts`. It asks the old hosts, and
@@ -264,15 +264,15 @@ impl Builder {
 
         let network = self
             .node
-            .network(&BTreeMap::new(), &program, String::new())?;
-        let setup = self.into_setup(BTreeMap::new())?;
+            .network(&SortedMap::new(), &program, String::new())?;
+        let setup = self.into_setup(SortedMap::new())?;
         let data = Data::open(&own, &program, setup.id)?;
         disasters::salvage(setup, data, &network, directory.as_ref())
     }
 
     /// Validates the configuration, opens the directory, and starts the host's threads. `listed`
     /// has the hosts that were passed to `bootstrap` or `join`.
-    fn launch(mut self, listed: BTreeMap<NodeId, String>) -> io::Result<Host> {
+    fn launch(mut self, listed: SortedMap<NodeId, String>) -> io::Result<Host> {
         let program = self.node.qualified_name("hosts")?;
         let announce = self.node.announced()?;
         let directory = self.node.directory.clone();
@@ -331,7 +331,7 @@ impl Builder {
     }
 
     /// Validates the settings and the kinds, and returns the host's configuration.
-    pub(crate) fn into_setup(self, listed: BTreeMap<NodeId, String>) -> io::Result<Setup> {
+    pub(crate) fn into_setup(self, listed: SortedMap<NodeId, String>) -> io::Result<Setup> {
         let settings = self.node.settings;
         settings.check_for_host()?;
 

@@ -24,6 +24,7 @@ use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
 use node_io::peer::Contact;
+use node_io::sorted::SortedMap;
 use quorum::NodeId;
 use raft_core::GroupId;
 
@@ -77,7 +78,7 @@ pub(crate) struct Core {
     /// The tasks that the runtime has yet to take.
     tasks: VecDeque<Task>,
     /// The reads for members that catch up, by receiving host.
-    fetches: BTreeMap<NodeId, Fetches>,
+    fetches: SortedMap<NodeId, Fetches>,
     /// This host's copy of the catalog.
     view: View,
     /// The updates that the catalog's replica on this host has applied.
@@ -155,7 +156,7 @@ impl Core {
             journal: Some(journal),
             commit: Commit::default(),
             tasks: VecDeque::new(),
-            fetches: BTreeMap::new(),
+            fetches: SortedMap::new(),
             feed: Feed::default(),
             // The start id is never zero, which in a heartbeat's echo means "not heard yet".
             peers: Peers::new(
@@ -204,7 +205,7 @@ impl Core {
     }
 
     /// Returns the hosts and their addresses, if they may have changed since the last call.
-    pub(crate) fn poll_hosts(&mut self) -> Option<BTreeMap<NodeId, String>> {
+    pub(crate) fn poll_hosts(&mut self) -> Option<SortedMap<NodeId, String>> {
         let catalog = self.view.catalog.as_ref()?;
         let hosts = mem::take(&mut self.has_new_hosts).then_some(&catalog.hosts)?;
         let hosts = hosts

@@ -10,10 +10,10 @@
 //! Raft's safety depends on no clock, since a host uses no leases. The deadlines of calls and the
 //! timestamps of commands stay on real time.
 
-use std::collections::BTreeMap;
 use std::mem;
 
 use clocks::{Duration, Instant};
+use node_io::sorted::SortedMap;
 use quorum::NodeId;
 
 /// A heartbeat interval should be long enough for this many turns of each replica that is awake.
@@ -47,7 +47,7 @@ pub(super) struct Slowdown {
     /// `own` changed at the last review, so the other hosts may still assume a higher value.
     has_changed: bool,
     /// The slowdown that each other host needs, and when that announcement expires.
-    others: BTreeMap<NodeId, (u8, Instant)>,
+    others: SortedMap<NodeId, (u8, Instant)>,
     /// The moment since which the current slowdown has applied.
     base: Reading,
     /// The moment at which the clock was last read.

@@ -9,12 +9,12 @@
 //! The transport's handlers call [`note_hello`], and `Network` calls [`Bootstrap::check`] in each
 //! turn.
 
-use std::collections::BTreeSet;
 use std::io::{ErrorKind, Result};
 use std::sync::{Arc, OnceLock};
 
 use node_io::ClusterId;
 use node_io::peer::Greeting;
+use node_io::sorted::SortedSet;
 use quorum::NodeId;
 use raft_core::GroupId;
 
@@ -42,7 +42,7 @@ pub(super) fn note_hello(running_cluster: &RunningCluster, announce: &str, peer:
 /// The checks of a node with empty storage that would create the cluster.
 pub(super) struct Bootstrap {
     /// The other initial members that have not reported empty storage.
-    undecided: BTreeSet<NodeId>,
+    undecided: SortedSet<NodeId>,
 }
 
 impl Bootstrap {

@@ -5,7 +5,7 @@
 //! that slows the replica's clock. The [calls themselves](crate::server::calls::open_calls) are
 //! shared with the watchdog.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use clocks::{Duration, Instant};
 
@@ -76,9 +76,9 @@ impl Replica {
 
     /// Returns the timeout errors of the calls that wait for a log position, a comparison or a
     /// member that lags. The map is keyed by each call's [`address`].
-    fn specific_errors(&self) -> BTreeMap<*const (), Error> {
+    fn specific_errors(&self) -> HashMap<*const (), Error> {
         let Some(raft) = self.raft() else {
-            return BTreeMap::new();
+            return HashMap::new();
         };
 
         let cluster = raft.group();
@@ -105,7 +105,7 @@ impl Replica {
     pub(super) fn expire(&mut self) {
         // If the node is not ready, that explains every timeout.
         let (waiting, specific_errors) = match self.waiting() {
-            Some(waiting) => (waiting, BTreeMap::new()),
+            Some(waiting) => (waiting, HashMap::new()),
             None => (Waiting::Backlog, self.specific_errors()),
         };
         if waiting == Waiting::Backlog {

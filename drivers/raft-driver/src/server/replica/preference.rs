@@ -15,9 +15,8 @@
 //! The priority in a member's summaries is called its *offer*. The replica calls
 //! [`Replica::review_preference`] about once per heartbeat.
 
-use std::collections::BTreeMap;
-
 use clocks::{Duration, Instant};
+use node_io::sorted::SortedMap;
 use quorum::NodeId;
 use raft_core::Term;
 
@@ -49,7 +48,7 @@ pub(super) struct Preference {
     /// The term and the time of this node's last transfer. A transfer that fails delays commands,
     /// so it is not repeated soon.
     tried: Option<(Term, Instant)>,
-    offers: BTreeMap<NodeId, Offer>,
+    offers: SortedMap<NodeId, Offer>,
 }
 
 /// The history of another voter's offer.

@@ -10,10 +10,10 @@
 //! `unheard`, `priority` and `announcement`. A missing priority is sent as zero, which never
 //! attracts the leadership.
 
-use std::collections::BTreeMap;
 use std::mem;
 
 use clocks::{Duration, Instant};
+use node_io::sorted::SortedMap;
 use quorum::NodeId;
 use raft_core::{GroupId, LogIndex, Standing};
 use serde::{Deserialize, Serialize};
@@ -70,9 +70,9 @@ pub(super) struct Summary {
 #[derive(Default)]
 pub(super) struct Summaries {
     /// Each member's latest summary, and when it arrived.
-    pub(super) received: BTreeMap<NodeId, (Summary, Instant)>,
+    pub(super) received: SortedMap<NodeId, (Summary, Instant)>,
     /// The shapes that have come with those summaries.
-    pub(super) shapes: BTreeMap<NodeId, Shape>,
+    pub(super) shapes: SortedMap<NodeId, Shape>,
     /// The last summary that this node has sent, and when the next one is due.
     sent: (Summary, Instant),
     /// An applied index that the journal has kept up with. Paxos applies entries before it has

@@ -3,17 +3,16 @@
 //! `Sender::send` pushes frames under a mutex, and the transport's thread *visits* the queues to
 //! move them to its reactor. Only the first sender since the last visit has to wake the thread.
 
-use std::collections::BTreeMap;
-
 use quorum::NodeId;
 
 use super::{BUSY_BYTES, NON_MEMBERS_MAX, QUEUE_BYTES_MAX};
 use crate::peer::push_frame;
+use crate::sorted::SortedMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Queues {
     /// The queue for each node. Each frame follows its length.
-    frames: BTreeMap<NodeId, Vec<u8>>,
+    frames: SortedMap<NodeId, Vec<u8>>,
     /// The number of members at the last visit, which bounds the number of queues.
     members: usize,
     /// The thread was woken, and has not looked at the frames since.

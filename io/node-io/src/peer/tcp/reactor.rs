@@ -6,7 +6,6 @@
 //! that one peer cannot starve the others.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
@@ -20,6 +19,7 @@ use super::socket::Socket;
 use super::{NON_MEMBERS_MAX, Waker};
 use crate::peer::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
 use crate::peer::{Connection, Greeting, Handler, Peers, Phase};
+use crate::sorted::SortedMap;
 
 const READ_BYTES: usize = 256 << 10;
 /// The limit on reads from one connection in a turn.
@@ -43,7 +43,7 @@ pub struct Reactor {
     next_accept: Option<Instant>,
     /// The accepted connections, the oldest first.
     incoming: Vec<(Socket, Connection)>,
-    outgoing: BTreeMap<NodeId, Outgoing>,
+    outgoing: SortedMap<NodeId, Outgoing>,
     /// The version of the member set that `outgoing` follows.
     members_version: u64,
     /// Whether the handler was told to stop.
@@ -97,7 +97,7 @@ impl Reactor {
             listener,
             next_accept: Some(Instant::now()),
             incoming: Vec::new(),
-            outgoing: BTreeMap::new(),
+            outgoing: SortedMap::new(),
             members_version: 0,
             is_stopped: false,
             _not_sync: PhantomData,
@@ -257,7 +257,7 @@ impl Reactor {
             let add = || Outgoing::new(Instant::now(), peers, node);
             self.outgoing.entry(node).or_insert_with(add);
         }
-        for (node, outgoing) in &mut self.outgoing {
+        for (node, outgoing) in self.outgoing.iter_mut() {
             outgoing.is_member = state.is_kept_connected(*node);
         }
     }

@@ -10,8 +10,9 @@
 //! have. Unrelated places may get the same number. That can only make equal programs look
 //! different, and no member stops then.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use node_io::sorted::SortedSet;
 use serde::{Deserialize, Serialize};
 
 use super::mix;
@@ -36,7 +37,7 @@ impl Shape {
 
 /// Collects the shape of a state while it is hashed.
 pub(super) struct Recorder {
-    pairs: BTreeSet<(u16, u32)>,
+    pairs: SortedSet<(u16, u32)>,
     /// Pairs that were recorded lately. Nearly every value repeats one, and so skips the set.
     recent: [Option<(u16, u32)>; RECENT],
 }
@@ -44,7 +45,7 @@ pub(super) struct Recorder {
 impl Recorder {
     pub(super) const fn new() -> Self {
         Recorder {
-            pairs: BTreeSet::new(),
+            pairs: SortedSet::new(),
             recent: [None; RECENT],
         }
     }

@@ -5,10 +5,10 @@
 //! group is *quiet* (quiescent): it sends no heartbeats, so its host has to wake it when another
 //! host fails. `self.now` is on the groups' clock, which may run slower than real time.
 
-use std::collections::BTreeSet;
 use std::mem;
 
 use clocks::Duration;
+use node_io::sorted::SortedSet;
 use quorum::NodeId;
 use raft_core::GroupId;
 
@@ -253,7 +253,7 @@ impl Core {
     fn send_heartbeats(&mut self, link: &mut dyn Link) {
         // A host that the catalog does not list gets heartbeats too while it is reachable, so that
         // it learns that it is not listed.
-        let mut hosts: BTreeSet<NodeId> = self.peers.reachable().collect();
+        let mut hosts: SortedSet<NodeId> = self.peers.reachable().collect();
         let known = self
             .view
             .catalog
@@ -262,7 +262,7 @@ impl Core {
         hosts.extend(known.copied().map(NodeId::new));
         // Until this host has joined, it also needs the hosts that it was started with.
         if !self.view.is_listed(self.setup.id.value()) {
-            hosts.extend(self.setup.listed.keys());
+            hosts.extend(self.setup.listed.keys().copied());
         }
         hosts.remove(&self.setup.id);
 

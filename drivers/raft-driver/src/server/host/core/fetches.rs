@@ -35,7 +35,7 @@ impl Core {
         self.fetches
             .retain(|_, fetches| fetches.running > 0 || !fetches.waiting.is_empty());
 
-        for (to, fetches) in &mut self.fetches {
+        for (to, fetches) in self.fetches.iter_mut() {
             while fetches.running < FETCHES_MAX && !fetches.waiting.is_empty() {
                 if link.backlog(*to) >= FETCH_BACKLOG_BYTES_MAX {
                     // No event says when the backlog has shrunk, so poll it.

@@ -1,9 +1,9 @@
 //! Proposes the lineage of a restore or a recovery as `open` does, without building a replica.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use node_io::peer::Lineage;
+use node_io::sorted::SortedMap;
 use raft_core::{Config, GroupId, LogIndex};
 
 use super::open::{ReplayedJournal, StartMode, ahead_of_log, unrecoverable};
@@ -39,7 +39,7 @@ pub(crate) fn decide_recovery(
         let origin = Origin::load(
             Some(storage.clone()),
             Some(replayed.records()),
-            BTreeMap::new(),
+            SortedMap::new(),
         )?;
         if let Some(app) = app {
             origin.check_owner(app)?;

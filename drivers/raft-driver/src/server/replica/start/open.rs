@@ -8,7 +8,7 @@
 //! The *seeds* are the nodes that this node was told to contact. A *blank* node has no log and no
 //! cluster yet. The *log window* is the newest part of the log, which is kept in memory.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use clocks::Instant;
 use node_io::Journal;
 use node_io::journal::Options;
+use node_io::sorted::SortedMap;
 use quorum::NodeId;
 use raft_core::error::{RecoverError, RestoreError};
 use raft_core::{GroupId, LogIndex};
@@ -76,7 +77,7 @@ pub(crate) struct Parts {
     pub(crate) id: NodeId,
     pub(crate) settings: Settings,
     /// The seeds and their addresses. A node that joins is not among them.
-    pub(crate) listed: BTreeMap<NodeId, String>,
+    pub(crate) listed: SortedMap<NodeId, String>,
     /// The length of the longest frame that the node sends.
     pub(crate) frame_bytes: usize,
     pub(crate) mode: StartMode,

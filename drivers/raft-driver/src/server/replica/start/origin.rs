@@ -18,6 +18,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use node_io::peer::{History, Lineage};
+use node_io::sorted::SortedMap;
 use node_io::{ClusterId, Directory as _, file};
 use quorum::NodeId;
 use raft_core::{EntryId, GroupId, Snapshot};
@@ -86,7 +87,7 @@ pub(in crate::server::replica) struct Origin {
     /// cluster's fact precedes it until the journal and the state have moved to the new cluster.
     facts: Vec<Fact>,
     /// The addresses in this start's list, and those of the initial members.
-    pub(super) addresses: BTreeMap<NodeId, String>,
+    pub(super) addresses: SortedMap<NodeId, String>,
     /// The protocol instance of a restored cluster, held back while the node listens.
     held: Option<Box<Consensus>>,
     /// The protocol instance of a restored cluster, held back until all listed members have said
@@ -176,7 +177,7 @@ impl Origin {
     pub(super) fn load(
         mut storage: Option<Storage>,
         records: Option<&dyn Replay>,
-        addresses: BTreeMap<NodeId, String>,
+        addresses: SortedMap<NodeId, String>,
     ) -> io::Result<Self> {
         // Without a journal, the file is left over from an interrupted start, and is ignored.
         let source = records.and(storage.as_mut());
