@@ -260,6 +260,10 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Ranged for Ring<I, M, P> {
     fn pieces<const K: usize>(&self, position: u32) -> impl Iterator<Item = (u32, Holders<I, K>)> {
         self.table.pieces(position)
     }
+
+    fn ring_points(&self, position: u32) -> &[Point<I>] {
+        self.table.slots_from(position)
+    }
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]>, P> fmt::Debug for Ring<I, M, P> {

@@ -8,6 +8,7 @@
 use core::iter;
 
 use crate::plan::Holders;
+use crate::ring::Point;
 use crate::{Identifier, Key};
 
 /// The number of rehashes that the default `offers` tries before it lists all nodes in order.
@@ -145,6 +146,16 @@ pub trait Ranged: Placement {
             Some((last(first), self.holders_after(*holders, first)))
         })
     }
+
+    /// The points of a ring from `position` to the end, in order. A point may be repeated.
+    ///
+    /// A plan skips the arcs on which two rings have the same points. So return points only if a
+    /// key's holders are the first distinct nodes among the points at or after its position. The
+    /// default returns none.
+    fn ring_points(&self, position: u32) -> &[Point<Self::Node>] {
+        let _ = position;
+        &[]
+    }
 }
 
 /// A reference to a placement is a placement too.
@@ -204,5 +215,10 @@ impl<P: Ranged> Ranged for &P {
         position: u32,
     ) -> impl Iterator<Item = (u32, Holders<P::Node, K>)> {
         P::pieces(self, position)
+    }
+
+    #[inline]
+    fn ring_points(&self, position: u32) -> &[Point<P::Node>] {
+        P::ring_points(self, position)
     }
 }

@@ -30,6 +30,9 @@
 //! placement, whatever the number of nodes and their weights. [`Chosen`] calls its function once
 //! per range, and [`Plan::sources`] is one lookup of [holders](crate::Placement::holders).
 //!
+//! Between two rings, a pass skips the arcs on which both have the same points. It only compares
+//! those points, whatever `K` is.
+//!
 //! `least` makes at most two passes if only one node gains data or only one loses data, and never
 //! more than one pass per 16 nodes.
 //!
@@ -43,6 +46,7 @@ mod change;
 mod chosen;
 mod holders;
 mod positions;
+mod shared;
 mod sweep;
 mod tally;
 
@@ -149,9 +153,12 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
     /// The share of the data that moves.
     #[must_use]
     pub fn moved(&self) -> Share {
-        self.moves().fold(Share::default(), |sum, moving| {
-            sum.plus(moving.positions.share())
-        })
+        // A `fold` would take more flash, because that of `flat_map` repeats its body.
+        let mut sum = Share::default();
+        for moving in self.moves() {
+            sum = sum.plus(moving.positions.share());
+        }
+        sum
     }
 
     /// The minimum that must move to give each node its share in the new placement.

@@ -45,13 +45,20 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         self.holders_at(self.node_at(slot), slot, position, previous)
     }
 
+    /// The slots of the points at or after `position`, with their gaps.
+    pub(crate) fn slots_from(&self, position: u32) -> &[Point<I>] {
+        let slots = self.used_slots();
+        slots.get(self.find(position)..).unwrap_or_default()
+    }
+
     /// The last position and the holders of each range, from the one that contains `position`.
     pub(crate) fn pieces<const K: usize>(
         &self,
         position: u32,
     ) -> impl Iterator<Item = (u32, Holders<I, K>)> {
         let slots = self.used_slots();
-        let (mut slot, mut next, mut previous) = (self.find(position), Some(position), None);
+        let mut slot = slots.len() - self.slots_from(position).len();
+        let (mut next, mut previous) = (Some(position), None);
         iter::from_fn(move || {
             let first = next?;
             let end = loop {
@@ -67,6 +74,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
                 self.holders_at(end.node, slot, first, previous),
             );
             (next, previous) = (last.checked_add(1), Some(holders));
+            slot += 1;
             Some((last, holders))
         })
     }

@@ -95,6 +95,21 @@ fn plan_is_linear_with_fewer_nodes_than_copies() {
 }
 
 #[test]
+fn plan_only_compares_the_points_that_two_rings_share() {
+    let (old, new) = (equal(0..1_000, 4), equal(0..1_001, 4));
+    let plan = Plan::new(&old, &new).copies::<3>();
+    assert!(within(5 * old.point_count() as u64, || plan.moves().count()) > 0);
+}
+
+#[test]
+fn plan_is_linear_when_the_shared_points_have_fewer_nodes_than_copies() {
+    let ring = equal(0..2, 2_000);
+    let plan = Plan::new(&ring, &ring).copies::<3>();
+    let ranges = 2 * ring.point_count() as u64;
+    assert_eq!(within(LOOKUP * ranges, || plan.moves().count()), 0);
+}
+
+#[test]
 fn plan_is_linear_when_the_last_holder_is_far_away() {
     let with_tiny = |id| ring([(0, 2_000), (1, 2_000), (id, 1)].into_iter());
     assert_linear(&with_tiny(2), &with_tiny(3));

@@ -1,6 +1,7 @@
 //! `Plan` against a lookup of every position.
 
 pub(crate) mod explicit;
+mod shared;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
