@@ -10,6 +10,7 @@ mod instructions;
 mod memory;
 mod mirror;
 mod omission;
+mod package;
 mod page;
 mod panic_free;
 mod pieces;

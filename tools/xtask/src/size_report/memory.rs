@@ -11,17 +11,16 @@
 //! included.
 
 use std::iter;
-use std::path::PathBuf;
 
 use anyhow::{Result, anyhow, ensure};
 
 use super::function;
-use super::mirror::Mirror;
+use super::package::{Package, WITHOUT_DEFAULTS};
 use super::page::{Table, figure};
 use super::pieces::{Piece, piece, pieces};
 use super::program::{Functions, Size};
 use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
-use crate::tools::{self, Context};
+use crate::tools::Context;
 
 const TARGETS: [&str; 2] = [CORTEX_M0, CORTEX_M4];
 const MEANING: &str = "\
@@ -31,43 +30,6 @@ call takes at most, with all that it calls; the last column says which call. Non
 arguments: `tools/xtask/src/size_report/pieces` lists them.";
 /// The list of functions in a program.
 const TABLE: &str = "FUNCTIONS";
-
-/// The compiler flag that a minimal build adds to leave out optional code.
-const LEFT_OUT: &str = ", '--cfg=raft_core_no_lanes'";
-
-/// The argument of cargo for the pieces that are built without the default features.
-pub(super) const WITHOUT_DEFAULTS: &str = "--no-default-features";
-
-pub(super) const MANIFEST: &str = r#"[package]
-name = "pieces"
-edition = "2024"
-[dependencies]
-quorum = { package = "quorate-quorum", path = "../quorum" }
-clocks = { package = "quorate-clocks", path = "../clocks", default-features = false }
-hashring = { package = "quorate-hashring", path = "../hashring", optional = true }
-membership-core = { package = "quorate-membership-core", path = "../algorithms/membership-core", optional = true }
-resilience-core = { package = "quorate-resilience-core", path = "../algorithms/resilience-core", optional = true, features = ["atomic"] }
-coordination-core = { package = "quorate-coordination-core", path = "../algorithms/coordination-core", optional = true, features = ["lock", "paxos", "saga", "election", "deadlock"] }
-replication-core = { package = "quorate-replication-core", path = "../algorithms/replication-core", optional = true, features = ["crdt", "reconcile", "quorum_register", "chain", "causal"] }
-raft-core = { package = "quorate-raft-core", path = "../raft-core", features = ["status"], default-features = false }
-paxos-core = { package = "quorate-paxos-core", path = "../paxos-core", optional = true, features = ["egalitarian"] }
-paxos-driver = { package = "quorate-paxos-driver", path = "../drivers/paxos-driver", optional = true, features = ["flash"] }
-pbft-core = { package = "quorate-pbft-core", path = "../algorithms/pbft-core", optional = true }
-pbft-driver = { package = "quorate-pbft-driver", path = "../drivers/pbft-driver", optional = true }
-raft-driver = { package = "quorate-raft-driver", path = "../drivers/raft-driver", features = ["flash"], default-features = false }
-flashlog = { package = "quorate-flashlog", path = "../io/flashlog" }
-links = { package = "quorate-links", path = "../io/links", optional = true, features = ["fragments", "sealed"] }
-replication-driver = { package = "quorate-replication-driver", path = "../drivers/replication-driver", optional = true }
-chains = { path = "../learn/chains", optional = true }
-embedded-storage = "0.3"
-[features]
-# Only Raft is measured without these, so the others are not built a second time.
-default = [
-  "raft-core/default", "raft-driver/default",
-  "clocks/lamport", "clocks/vector", "clocks/version", "clocks/itc", "clocks/hybrid", "clocks/bounded", "clocks/sync", "clocks/atomic", "clocks/trace",
-  "hashring", "membership-core", "resilience-core", "coordination-core", "replication-core", "paxos-core", "paxos-driver", "pbft-core", "pbft-driver", "links", "replication-driver", "chains",
-]
-"#;
 
 /// A program consists of this text, the [`ITEMS`] and the [`HANDLER`].
 pub(super) const HEAD: &str = "#![no_std]\n#![no_main]\n#![allow(unused_imports, dead_code)]\n";
@@ -134,13 +96,9 @@ const DEPTHS: Piece = Piece {
 ///
 /// A piece does not build, can panic, or has a stack without a limit.
 pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
-    let mirror = Mirror::new(context, "pieces", &["pieces"])?;
-    mirror.0.write("pieces/Cargo.toml", MANIFEST)?;
+    let package = Package::new(context, sysroot)?;
     for (index, piece) in [NOTHING, DEPTHS].iter().chain(pieces()).enumerate() {
-        mirror.0.write(
-            &format!("pieces/src/bin/piece-{index}.rs"),
-            &piece.program(),
-        )?;
+        package.write(&name(index), &piece.program())?;
     }
     let bare = (2..)
         .zip(pieces())
@@ -148,7 +106,7 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         .map(|(index, _)| format!("--bin=piece-{index}"));
     let bare: Vec<_> = iter::once(WITHOUT_DEFAULTS.into()).chain(bare).collect();
     for arguments in [&[][..], &bare] {
-        let (success, output) = build(context, sysroot, &mirror, &TARGETS, arguments)?;
+        let (success, output) = package.build(&TARGETS, arguments)?;
         let has_failed = |index: &u32| output.contains(&format!("(bin \"piece-{index}\") due to"));
         let failed = (2..).zip(pieces()).filter(|(index, _)| has_failed(index));
         let failed: Vec<_> = failed.map(|(_, piece)| piece.state).collect();
@@ -159,7 +117,7 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
     }
 
     for target in TARGETS {
-        let (functions, listed) = Functions::read(&program(context, target, 1), TABLE)?;
+        let (functions, listed) = Functions::read(&package.linked(target, &name(1)), TABLE)?;
         let depths: Vec<_> = listed.iter().map(|at| functions.depth(*at)).collect();
         ensure!(
             matches!(depths[..], [Ok(1_000..1_100), Err(_), Err(_)]),
@@ -178,7 +136,7 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
     ];
     let mut rows = vec![columns.map(str::to_owned).to_vec()];
     for (index, piece) in (2..).zip(pieces()) {
-        let [small, large] = TARGETS.map(|target| piece.price(context, target, index));
+        let [small, large] = TARGETS.map(|target| piece.price(&package, target, index));
         let (small, large) = (small?, large?);
         let mut row = vec![
             piece.package.to_owned(),
@@ -190,10 +148,8 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         rows.push(row);
     }
 
-    mirror
-        .0
-        .write("pieces/src/bin/piece-0.rs", &CAN_PANIC.program())?;
-    check_control(build(context, sysroot, &mirror, &TARGETS, &[])?)?;
+    package.write(&name(0), &CAN_PANIC.program())?;
+    check_control(package.build(&TARGETS, &[])?)?;
     Ok(Table {
         heading: "Memory",
         meaning: MEANING,
@@ -251,9 +207,9 @@ impl Piece {
     }
 
     /// Of the program with this number.
-    fn price(&self, context: &Context, target: &str, index: usize) -> Result<Price> {
-        let nothing = Size::of(&program(context, target, 0))?;
-        let program = program(context, target, index);
+    fn price(&self, package: &Package<'_>, target: &str, index: usize) -> Result<Price> {
+        let nothing = Size::of(&package.linked(target, &name(0)))?;
+        let program = package.linked(target, &name(index));
         let size = Size::of(&program)?;
         let (functions, listed) = Functions::read(&program, TABLE)?;
         ensure!(
@@ -284,29 +240,7 @@ impl Piece {
     }
 }
 
-fn program(context: &Context, target: &str, index: usize) -> PathBuf {
-    let directory = context.target.join("bare-metal").join(target);
-    directory.join(format!("release/piece-{index}"))
-}
-
-/// Whether all programs can be linked, and what the compiler said.
-pub(super) fn build(
-    context: &Context,
-    sysroot: &Sysroot,
-    mirror: &Mirror,
-    targets: &[&str],
-    arguments: &[String],
-) -> Result<(bool, String)> {
-    let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "pieces"]);
-    cargo.arg("--keep-going").args(arguments);
-    cargo.args(targets.iter().flat_map(|target| ["--target", target]));
-    // Emitting frame sizes needs an unstable compiler flag.
-    let mut flags = "'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'".to_owned();
-    if arguments.iter().any(|it| it == WITHOUT_DEFAULTS) {
-        flags += LEFT_OUT;
-    }
-    cargo.arg("--config");
-    cargo.arg(format!("target.'cfg(not(unix))'.rustflags=[{flags}]"));
-    cargo.env("RUSTC_BOOTSTRAP", "1");
-    tools::capture(&mut cargo)
+/// The name of the program with this number.
+fn name(index: usize) -> String {
+    format!("piece-{index}")
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 
-use super::memory::{self, CAN_PANIC, HANDLER, HEAD, MANIFEST, WITHOUT_DEFAULTS};
-use super::mirror::Mirror;
+use super::memory::{self, CAN_PANIC, HANDLER, HEAD};
+use super::package::{Package, WITHOUT_DEFAULTS};
 use super::pieces::{CRITICAL_SECTION, Piece, pieces};
 use crate::sysroot::{CORTEX_M0, Sysroot};
 use crate::tools::Context;
@@ -19,16 +19,14 @@ const CONTROL: &str = "control";
 ///
 /// A piece does not build for the Cortex-M0, or can panic there.
 pub(super) fn check(context: &Context, sysroot: &Sysroot) -> Result<()> {
-    let mirror = Mirror::new(context, "pieces", &["pieces"])?;
-    mirror.0.write("pieces/Cargo.toml", MANIFEST)?;
+    let package = Package::new(context, sysroot)?;
     let link = |programs: &BTreeMap<&str, Vec<&Piece>>, is_bare: bool| {
         let mut arguments = Vec::from_iter(is_bare.then(|| WITHOUT_DEFAULTS.to_owned()));
         for (name, pieces) in programs {
-            let path = format!("pieces/src/bin/all-of-{name}.rs");
-            mirror.0.write(&path, &program(pieces))?;
+            package.write(&format!("all-of-{name}"), &program(pieces))?;
             arguments.push(format!("--bin=all-of-{name}"));
         }
-        memory::build(context, sysroot, &mirror, &[CORTEX_M0], &arguments)
+        package.build(&[CORTEX_M0], &arguments)
     };
 
     for is_bare in [true, false] {
