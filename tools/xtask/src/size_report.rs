@@ -40,15 +40,15 @@ The compiler is `COMPILER`, with `opt-level = \"s\"` and `lto = \"fat\"`. With a
 treats the figures as limits, with a margin of one eighth.
 ";
 
-/// Checks that nothing can panic. It also compares the tables that this yields with the page: the
-/// list of unmeasured functions, and the sizes of the runner.
-pub(crate) fn check_panics(context: &Context, sysroot: &Sysroot) -> Result<()> {
+/// Checks that nothing can panic, and that every stack has a bound. It also compares the tables
+/// that this yields with the page: the list of unmeasured functions, and the sizes of the runner.
+pub(crate) fn check_safety(context: &Context, sysroot: &Sysroot) -> Result<()> {
     compare(context, sysroot, &omission::exceptions(context)?)?;
     compare(context, sysroot, &runner::measure(context, sysroot)?)?;
     panic_free::check(context, sysroot)
 }
 
-/// Compares what [`check_panics`] leaves out: the sizes of the pieces, and the instruction counts.
+/// Compares what [`check_safety`] leaves out: the sizes of the pieces, and the instruction counts.
 pub(crate) fn compare_rest(context: &Context, sysroot: &Sysroot) -> Result<()> {
     let pieces = memory::measure(context, sysroot)?;
     compare(context, sysroot, &pieces)?;

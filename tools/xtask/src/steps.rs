@@ -217,7 +217,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "bare-metal",
-        what: "the core crates compile without alloc and cannot panic",
+        what: "the core crates compile without alloc, cannot panic and have bounded stacks",
         run: bare_metal,
     },
     Step {
@@ -411,7 +411,7 @@ fn bare_metal(context: &Context) -> Result<()> {
     let libraries = no_std_libraries(context)?;
     compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M0], &libraries)?;
     alloc_is_absent(context, &sysroot, &targets)?;
-    size_report::check_panics(context, &sysroot)
+    size_report::check_safety(context, &sysroot)
 }
 
 fn portability(context: &Context) -> Result<()> {

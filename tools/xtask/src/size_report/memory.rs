@@ -29,7 +29,7 @@ row, helpers for 64-bit arithmetic included: those that one usually needs, and i
 call takes at most, with all that it calls; the last column says which call. None of the functions can panic, whatever its
 arguments: `tools/xtask/src/size_report/pieces` lists them.";
 /// The list of functions in a program.
-const TABLE: &str = "FUNCTIONS";
+pub(super) const TABLE: &str = "FUNCTIONS";
 
 /// A program consists of this text, the [`ITEMS`] and the [`HANDLER`].
 pub(super) const HEAD: &str = "#![no_std]\n#![no_main]\n#![allow(unused_imports, dead_code)]\n";
@@ -79,12 +79,15 @@ pub(super) const CAN_PANIC: Piece = Piece {
     ..NOTHING
 };
 
+/// A function that calls itself.
+pub(super) const RECURSIVE: &str = "{ fn again(byte: u8) -> u8 { black_box(if black_box(byte) == 0 { 0 } else { again(byte) }) } again }";
+
 /// The control for the stack analysis: a frame of at least 1,000 bytes, and two functions with
 /// unbounded stacks, all of which it must recognise.
 const DEPTHS: Piece = Piece {
     functions: &[
         "(|byte| black_box([byte; 1_000])[0]) as fn(u8) -> u8",
-        "{ fn again(byte: u8) -> u8 { black_box(if black_box(byte) == 0 { 0 } else { again(byte) }) } again }",
+        RECURSIVE,
         "(|call| black_box(call())) as fn(fn() -> u8) -> u8",
     ],
     ..NOTHING

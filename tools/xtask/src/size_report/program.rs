@@ -67,8 +67,9 @@ struct Function {
 }
 
 impl Functions {
-    /// Reads all functions, and the addresses in the variable `table`, which do not count as
-    /// targets of indirect calls. The linker must have kept the relocations.
+    /// Reads all functions, and the addresses in the variables whose names begin with `table`, in
+    /// the order of those names. These addresses do not count as targets of indirect calls. The
+    /// linker must have kept the relocations.
     pub(super) fn read(program: &Path, table: &str) -> Result<(Self, Vec<u32>)> {
         let bytes = fs::read(program).with_context(|| program.display().to_string())?;
         let file: ElfFile32 = ElfFile32::parse(&*bytes)?;
@@ -79,7 +80,7 @@ impl Functions {
         // Constants are interleaved with code, and mapping symbols mark the boundaries.
         let mut marks = BTreeMap::new();
         let mut found = BTreeMap::new();
-        let mut list = 0..0;
+        let mut tables = BTreeMap::new();
         for symbol in file.symbols() {
             let name = symbol.name()?;
             let address = symbol.address() as u32 & !1;
@@ -87,8 +88,8 @@ impl Functions {
                 marks.insert(address, name.starts_with("$d"));
             } else if symbol.kind() == SymbolKind::Text {
                 found.insert(address, (name.to_owned(), symbol.size() as u32));
-            } else if name == table {
-                list = symbol.address()..symbol.address() + symbol.size();
+            } else if name.starts_with(table) {
+                tables.insert(name, symbol.address()..symbol.address() + symbol.size());
             }
         }
         let starts: Vec<u32> = found.keys().copied().collect();
@@ -106,15 +107,19 @@ impl Functions {
             };
             functions.insert(start, function);
         }
-        let listed = data(&file, list.start, list.end - list.start)?;
-        let listed = listed.as_chunks::<4>().0.iter().map(|at| word(at) & !1);
-        let mut pointed = pointers(&file, &list)?;
+        let tables: Vec<_> = tables.into_values().collect();
+        let mut listed = Vec::new();
+        for table in &tables {
+            let words = data(&file, table.start, table.end - table.start)?;
+            listed.extend(words.as_chunks::<4>().0.iter().map(|at| word(at) & !1));
+        }
+        let mut pointed = pointers(&file, &tables)?;
         pointed.retain(|address| functions.contains_key(address));
         let functions = Self {
             by_address: functions,
             pointed,
         };
-        Ok((functions, listed.collect()))
+        Ok((functions, listed))
     }
 
     /// The maximum stack usage of the function at this address and its callees, or why it has no
@@ -171,8 +176,8 @@ impl Functions {
     }
 }
 
-/// The addresses that code and constants mention other than to call them, except in a part of the constants.
-fn pointers(file: &ElfFile32<'_>, except: &Range<u64>) -> Result<BTreeSet<u32>> {
+/// The addresses that code and constants mention other than to call them, except in these tables.
+fn pointers(file: &ElfFile32<'_>, except: &[Range<u64>]) -> Result<BTreeSet<u32>> {
     let mut pointers = BTreeSet::new();
     let is_loaded = |section: &ElfSection32<'_, '_>| section.address() > 0;
     for (at, relocation) in file
@@ -180,7 +185,7 @@ fn pointers(file: &ElfFile32<'_>, except: &Range<u64>) -> Result<BTreeSet<u32>> 
         .filter(is_loaded)
         .flat_map(|section| section.relocations())
     {
-        if except.contains(&at) {
+        if except.iter().any(|table| table.contains(&at)) {
             continue;
         }
         match relocation.flags() {
