@@ -37,8 +37,9 @@ impl State for Counter {
         out.put(&[0; 8]);
     }
 
-    fn load(_: &mut Source<'_>) -> Option<Self> {
+    fn load(from: &mut Source<'_>) -> Option<Self> {
         // Only to check a snapshot, since no node falls behind or restarts.
+        from.take(&mut [0; 8])?;
         Some(Self::default())
     }
 }
