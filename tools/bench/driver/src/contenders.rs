@@ -11,33 +11,23 @@ use std::path::Path;
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 
-use crate::load::{Cluster, Load};
-use peer::Threads;
-
-/// The servers' journals are in memory, because openraft has no disk either.
-pub(crate) const MEMORY: &str = "/dev/shm";
+use crate::load::{Cluster, Load, Outcome};
+use peer::Replication;
 
 /// Takes a directory for the nodes' files.
 type Start = fn(&Path) -> Result<Cluster>;
 
-pub(crate) const CONTENDERS: [(&str, Start); 7] = [
-    ("openraft, nothing encoded", |_| {
-        peer::start::<false>(Threads::One)
+/// These have the same duties: they talk over TCP, and sync each write before they answer.
+pub(crate) const DURABLE: [&str; 3] = [CONTENDERS[0].0, CONTENDERS[1].0, CONTENDERS[2].0];
+
+pub(crate) const CONTENDERS: [(&str, Start); 4] = [
+    ("`server`", server::start),
+    ("openraft", |it| peer::start(it, Replication::Sequential)),
+    ("openraft, pipelined", |it| {
+        peer::start(it, Replication::Pipelined)
     }),
-    ("openraft, encoded", |_| peer::start::<true>(Threads::One)),
-    ("openraft on threads, nothing encoded", |_| {
-        peer::start::<false>(Threads::Pool)
-    }),
-    ("openraft on threads, encoded", |_| {
-        peer::start::<true>(Threads::Pool)
-    }),
-    ("`server`, frames in memory", server::start_in_memory),
-    ("`server`, TCP", server::start_over_tcp),
     ("`Node`", |_| start_nodes()),
 ];
-
-/// The first contenders are openraft's. The others are compared with the cheapest of them.
-pub(crate) const PEERS: usize = 4;
 
 /// 16 bytes, which no encoding of integers shortens.
 type Payload = (u64, u64);
@@ -85,26 +75,48 @@ pub(crate) fn start(name: &str, directory: &Path) -> Result<Cluster> {
 fn start_nodes() -> Result<Cluster> {
     let mut nodes = bench_nodes::Nodes::new(16 << 20);
     Ok(Cluster::new(move |load: &Load| {
-        for _ in 0..load.numbers.len() / load.clients {
-            nodes.execute(load.clients);
+        let clients = load.clients()?;
+        for _ in 0..load.numbers.len() / clients {
+            nodes.execute(clients);
         }
         nodes.verify(load.numbers.end);
-        Ok(())
+        Ok(Outcome::default())
     }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::load::Pace;
 
     #[test]
     fn every_contender_applies_all_commands_on_all_nodes() {
+        let directory = tempfile::tempdir().unwrap();
         for (name, start) in CONTENDERS {
-            let mut cluster = start(MEMORY.as_ref()).unwrap();
-            for (clients, commands) in [(8, 400), (1, 10)] {
-                let written = cluster.write(clients, commands);
+            let mut cluster = start(directory.path()).unwrap();
+            let mut loads = vec![(Pace::Clients(8), 400), (Pace::Clients(1), 10)];
+            loads.extend(
+                DURABLE
+                    .contains(&name)
+                    .then_some((Pace::PerSecond(2000), 50)),
+            );
+            for (pace, commands) in loads {
+                let written = cluster.write(pace, commands);
                 written.unwrap_or_else(|error| panic!("{name}: {error:#}"));
             }
+        }
+    }
+
+    #[test]
+    fn openraft_syncs_each_lone_write_on_a_majority_and_a_round_of_many_together() {
+        let directory = tempfile::tempdir().unwrap();
+        for replication in [Replication::Sequential, Replication::Pipelined] {
+            let mut cluster = peer::start(directory.path(), replication).unwrap();
+            let [formed, alone, together] = [(1, 0), (1, 100), (100, 100)]
+                .map(|(clients, commands)| cluster.write(Pace::Clients(clients), commands))
+                .map(|outcome| outcome.unwrap().syncs);
+            assert!(alone - formed >= 2 * 100, "{} syncs", alone - formed);
+            assert!(together - alone < 100, "{} syncs", together - alone);
         }
     }
 

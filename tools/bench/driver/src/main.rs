@@ -27,6 +27,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use cluster::Driver;
 use latency::{ANSWER, REQUEST_BYTES};
+use load::Pace;
 
 const USAGE: &str = "usage: driver-bench DIRECTORY [--megabytes N] [ROW...]\n\
     Measures on the disk of DIRECTORY, with a state of N MB (1000) for three of the rows.\n\
@@ -67,9 +68,10 @@ fn main() -> Result<()> {
     let arguments: Vec<String> = arguments.collect::<Option<_>>().context(USAGE)?;
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
-        [child::FLAG, "cell", name, in_flight, commands] => {
-            let mut cluster = contenders::start(name, contenders::MEMORY.as_ref())?;
-            cluster.write(in_flight.parse()?, commands.parse()?)
+        [child::FLAG, "cell", name, directory, in_flight, commands] => {
+            let mut cluster = contenders::start(name, directory.as_ref())?;
+            let pace = Pace::Clients(in_flight.parse()?);
+            cluster.write(pace, commands.parse()?).map(drop)
         }
         [child::FLAG, "clients", name, directory] => {
             turns::serve(contenders::start(name, directory.as_ref())?)
@@ -148,13 +150,13 @@ fn measure(directory: &Path, rows: &[Row], megabytes: u64) -> Result<()> {
     }
     let has_any = |these: &[Row]| these.iter().any(|row| rows.contains(row));
     if has_any(&[Row::Instructions]) {
-        instructions::measure()?;
+        instructions::measure(directory)?;
     }
     if has_any(&[Row::Clients]) {
-        clients::measure()?;
+        clients::measure(directory)?;
     }
     if has_any(&[Row::Overload]) {
-        overload::measure()?;
+        overload::measure(directory)?;
     }
     if has_any(&[Row::Payloads]) {
         payloads::measure(directory)?;

@@ -10,9 +10,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
+use bench_floor::figure;
 use tokio::time::timeout;
 
-use crate::contenders::{MEMORY, peer, server};
+use crate::contenders::{peer, server};
 use crate::load::client_runtime;
 
 /// How long `apply` waits for each command.
@@ -77,17 +78,20 @@ where
     Ok(f64::from(answers.load(Ordering::Relaxed)) / COUNTED.as_secs_f64())
 }
 
-pub(crate) fn measure() -> Result<()> {
+pub(crate) fn measure(directory: &Path) -> Result<()> {
     println!("### Successful answers a second, by the commands offered\n");
-    println!("| offered | `server` | openraft |\n|--:|--:|--:|");
+    println!("| offered a second | `server` | openraft |\n|--:|--:|--:|");
     thread::scope(|scope| {
         let rows = RATES.map(|rate| {
-            let ours = scope.spawn(move || server::overload(Path::new(MEMORY), rate));
-            (rate, [ours, scope.spawn(move || peer::overload(rate))])
+            let ours = scope.spawn(move || server::overload(directory, rate));
+            (
+                rate,
+                [ours, scope.spawn(move || peer::overload(directory, rate))],
+            )
         });
         for (rate, runs) in rows {
             let [ours, peer] = runs.map(|run| run.join().map_err(|_| anyhow!("a run panicked"))?);
-            println!("| {rate} | {:.0} | {:.0} |", ours?, peer?);
+            println!("| {} | {:.0} | {:.0} |", figure(rate.into()), ours?, peer?);
         }
         println!();
         Ok(())

@@ -7,15 +7,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bench_floor::Batches;
+use bench_floor::{Batches, Spread, figure};
 use raft_driver::server::{Context, InMemory};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::child::Child;
 use crate::contenders::server::Servers;
-use crate::load::{Cluster, Load};
-use crate::turns;
+use crate::load::{Cluster, Load, Outcome, Pace};
+use crate::turns::{self, Timing};
 
 const CONTENDERS: [&str; 3] = ["floor", "`String`", "`Vec<u8>`"];
 
@@ -92,19 +92,21 @@ pub(crate) fn start(name: &str, directory: &Path, len: usize) -> Result<Cluster>
 fn start_floor(directory: &Path, payload: &[u8]) -> Result<Cluster> {
     let (mut floor, payload_sum) = (Batches::start(directory, payload, sum)?, sum(payload));
     Ok(Cluster::new(move |load: &Load| {
-        let totals = floor.write(load.clients, load.numbers.len())?;
-        verify(&totals, payload_sum, load.numbers.end)
+        let totals = floor.write(load.clients()?, load.numbers.len())?;
+        verify(&totals, payload_sum, load.numbers.end)?;
+        Ok(Outcome::default())
     }))
 }
 
 fn start_servers<P: Payload>(directory: &Path, payload: P) -> Result<Cluster> {
-    let servers = Servers::<Total<P>>::start(directory, |builder, _| builder)?;
+    let servers = Servers::<Total<P>>::start(directory)?;
     let (payload_sum, payload) = (sum(payload.as_ref()), Arc::new(payload));
     Ok(Cluster::new(move |load: &Load| {
         let payload = Arc::clone(&payload);
-        let states = servers.write(load, move |leader, _| leader.execute(&payload))?;
-        let totals = Vec::from_iter(states.iter().map(|total| total.0));
-        verify(&totals, payload_sum, load.numbers.end)
+        let outcome = servers.write(load, move |leader, _| leader.execute(&payload))?;
+        let totals = Vec::from_iter(servers.states()?.iter().map(|total| total.0));
+        verify(&totals, payload_sum, load.numbers.end)?;
+        Ok(outcome)
     }))
 }
 
@@ -116,16 +118,28 @@ pub(crate) fn measure(directory: &Path) -> Result<()> {
         let mut children = Vec::new();
         for name in CONTENDERS {
             let mut child = Child::spawn(&["payloads", name, path, &len.to_string()])?;
-            turns::take(&mut child, ((1 << 20) / len).min(256), WARM_UP_BYTES / len)?;
+            let pace = Pace::Clients(((1 << 20) / len).min(256));
+            turns::take(&mut child, pace, WARM_UP_BYTES / len)?;
             children.push(child);
         }
         for &(clients, commands) in loads {
-            let timings = turns::time(&mut children, clients, commands)?;
+            let timings = turns::time(&mut children, Pace::Clients(clients), commands)?;
             println!("### Time of a command of {len} bytes, {clients} in flight\n");
-            turns::print(&CONTENDERS, &timings, "the floor", timings[0].cpu_micros);
+            print(&timings);
         }
     }
     Ok(())
+}
+
+fn print(timings: &[Timing]) {
+    println!("| | CPU µs a write | writes a second | CPU time, × the floor |\n|---|--:|--:|--:|");
+    for (name, timing) in CONTENDERS.iter().zip(timings) {
+        let cpu = Spread::of(timing.cpu_micros.iter().copied());
+        let rate = figure(Spread::of(timing.writes_per_second.iter().copied()).median);
+        let ratio = Spread::of_ratios(&timing.cpu_micros, &timings[0].cpu_micros);
+        println!("| {name} | {cpu} | {rate} | {ratio} |");
+    }
+    println!();
 }
 
 #[cfg(test)]
@@ -138,7 +152,7 @@ mod tests {
         for name in CONTENDERS {
             let mut cluster = start(name, directory.path(), 5003).unwrap();
             for (clients, commands) in [(8, 21), (1, 3)] {
-                let written = cluster.write(clients, commands);
+                let written = cluster.write(Pace::Clients(clients), commands);
                 written.unwrap_or_else(|error| panic!("{name}: {error:#}"));
             }
         }
