@@ -247,12 +247,9 @@ pub(crate) fn load(
     value_bytes: usize,
     keys: impl Iterator<Item = u64>,
 ) -> Result<Run> {
-    drive(
-        || Client::connect(cluster, value_bytes),
-        CONNECTIONS,
-        in_flight,
-        keys,
-    )
+    let leader = cluster.leader();
+    let connect = || Client::connect_to(cluster.system, leader, value_bytes);
+    drive(connect, CONNECTIONS, in_flight, keys)
 }
 
 /// The same with a request from a template for each number.

@@ -225,7 +225,7 @@ impl Cluster {
 
     pub(crate) fn etcd(options: &Options) -> Result<Self> {
         let version = output_of(Command::new(&options.etcd).arg("--version"))
-            .context("cannot run etcd: install it (conda-forge has it), or give --etcd")?;
+            .context("cannot run etcd: install it (Debian has etcd-server), or give --etcd")?;
         println!("{}", version.lines().next().unwrap_or_default());
         let (mut cluster, at) = (Self::new(System::Etcd, options)?, free_addresses(6)?);
         let members = [0, 1, 2]

@@ -8,12 +8,16 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use bench_floor::{Spread, figure};
 use loopback::process::Signal;
 
 use crate::client::{Client, drive, load, random_keys, ready};
 use crate::cluster::{Cluster, Node, System, TIMEOUT};
-use crate::{CONNECTIONS, Options, PIPELINED, SMALL_KEYS, VALUE_BYTES, percentile};
+use crate::{
+    CONNECTIONS, Options, PIPELINED, SMALL_KEYS, VALUE_BYTES, median, percentile, print_row,
+};
 
+const HEADER: &str = "\n| | `raft_driver::server` | kv | etcd |\n|---|--:|--:|--:|";
 const KILLS: usize = 7;
 /// During a failover each survivor gets a new write this often, and the newest ones stay open.
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(5);
@@ -28,9 +32,13 @@ fn start_all(options: &Options) -> Result<[Cluster; 3]> {
 
 /// Sends the leader requests for random keys for one turn, one at a time on each connection.
 /// Returns their microseconds.
-fn run_turn(cluster: &Cluster, connections: usize, kind: fn(Client) -> Client) -> Result<Vec<f64>> {
-    let leader = cluster.leader();
-    let connect = || Client::connect_to(cluster.system, leader, VALUE_BYTES).map(kind);
+fn run_turn(
+    system: System,
+    leader: &Node,
+    connections: usize,
+    kind: fn(Client) -> Client,
+) -> Result<Vec<f64>> {
+    let connect = || Client::connect_to(system, leader, VALUE_BYTES).map(kind);
     let end = Instant::now() + TURN;
     let keys = random_keys(SMALL_KEYS).take_while(|_| Instant::now() < end);
     Ok(drive(connect, connections, 1, keys)?.micros)
@@ -38,16 +46,15 @@ fn run_turn(cluster: &Cluster, connections: usize, kind: fn(Client) -> Client) -
 
 pub(crate) fn compare_failover(options: &Options) -> Result<()> {
     let mut clusters = start_all(options)?;
-    println!("| | the leader | failover ms, median | least | most |\n|---|---|--:|--:|--:|");
+    println!("{HEADER}");
     // A frozen process neither answers nor closes its connections, like a machine that vanishes.
-    for (fault, signal) in [("is killed", Signal::KILL), ("freezes", Signal::STOP)] {
+    for (fault, signal) in [("killed", Signal::KILL), ("frozen", Signal::STOP)] {
+        let mut cells = Vec::new();
         for cluster in &mut clusters {
             let times = (0..KILLS).map(|_| fail_over(cluster, signal));
-            let mut millis = times.collect::<Result<Vec<_>>>()?;
-            let median = percentile(&mut millis, 50.0);
-            let (name, least, most) = (cluster.system, millis[0], millis[KILLS - 1]);
-            println!("| {name:?} | {fault} | {median:.0} | {least:.0} | {most:.0} |");
+            cells.push(Spread::of(times.collect::<Result<Vec<_>>>()?));
         }
+        print_row(&format!("failover from a {fault} leader, ms"), cells);
     }
     Ok(())
 }
@@ -55,7 +62,7 @@ pub(crate) fn compare_failover(options: &Options) -> Result<()> {
 /// Signals the leader, and restarts it once a survivor has acknowledged a write. Returns the
 /// milliseconds until that write.
 fn fail_over(cluster: &mut Cluster, signal: Signal) -> Result<f64> {
-    run_turn(cluster, 1, identity)?;
+    run_turn(cluster.system, cluster.leader(), 1, identity)?;
     let (system, mut attempts) = (cluster.system, VecDeque::new());
     let leader = cluster.nodes.iter().position(|node| node.leads(system));
     let mut leader = cluster.nodes.remove(leader.context("no node leads")?);
@@ -89,67 +96,80 @@ fn fail_over(cluster: &mut Cluster, signal: Signal) -> Result<f64> {
     Ok(took.as_secs_f64() * 1e3)
 }
 
-/// For each cluster, the microseconds of all its requests, and the CPU time of all its nodes.
+/// What the turns of one cluster have measured.
+#[derive(Default)]
+struct Turns {
+    /// The latency of each request of all turns.
+    micros: Vec<f64>,
+    /// For each turn, the CPU time of a request on all nodes.
+    cpu_micros: Vec<f64>,
+}
+
 fn take_turns(
     clusters: &[Cluster; 3],
     connections: usize,
     kind: fn(Client) -> Client,
-) -> Result<[(Vec<f64>, Duration); 3]> {
-    let mut results: [(Vec<f64>, Duration); 3] = Default::default();
+) -> Result<[Turns; 3]> {
+    let mut results: [Turns; 3] = Default::default();
     for _ in 0..TURNS {
-        for (cluster, (micros, used)) in clusters.iter().zip(&mut results) {
+        for (cluster, turns) in clusters.iter().zip(&mut results) {
+            // This reads pages of metrics, whose CPU time must not count.
+            let leader = cluster.leader();
             let cpu_time = || cluster.nodes.iter().map(Node::cpu_time).sum();
             let before: Result<Duration> = cpu_time();
-            micros.extend(run_turn(cluster, connections, kind)?);
+            let micros = run_turn(cluster.system, leader, connections, kind)?;
             // The followers finish their work.
             sleep(Duration::from_millis(20));
-            *used += cpu_time()? - before?;
+            let used = (cpu_time()? - before?).as_secs_f64() * 1e6;
+            turns.cpu_micros.push(used / micros.len() as f64);
+            turns.micros.extend(micros);
         }
     }
     Ok(results)
 }
 
+/// Prints the median turn of each system, and a row with the ratios to the last, which is etcd.
+fn print_beside_etcd(name: &str, ratio_name: &str, turns: &[Vec<f64>; 3]) {
+    print_row(name, turns.each_ref().map(|it| median(it)));
+    let [first, second, etcd] = turns;
+    let [first, second] = [first, second].map(|it| Spread::of_ratios(it, etcd).to_string());
+    print_row(ratio_name, [&first, &second, "1"]);
+}
+
 pub(crate) fn compare_costs(options: &Options) -> Result<()> {
     let clusters = start_all(options)?;
-    println!("| | connections | writes | median µs | p99.9 µs | CPU µs a write |");
-    println!("|---|--:|--:|--:|--:|--:|");
+    println!("{HEADER}");
     // The load comes first, so that the lone client finds journals that reuse their segments.
-    for connections in [CONNECTIONS, 1] {
-        let results = take_turns(&clusters, connections, identity)?;
-        for (cluster, (mut micros, used)) in clusters.iter().zip(results) {
-            let [median, tail] = [50.0, 99.9].map(|percent| percentile(&mut micros, percent));
-            let (name, writes) = (cluster.system, micros.len());
-            let cpu = used.as_secs_f64() * 1e6 / writes as f64;
-            println!(
-                "| {name:?} | {connections} | {writes} | {median:.0} | {tail:.0} | {cpu:.0} |"
-            );
+    for (connections, load) in [(CONNECTIONS, "50 connections"), (1, "1 connection")] {
+        let mut results = take_turns(&clusters, connections, identity)?;
+        for (name, percent) in [("median", 50.0), ("99.9th percentile", 99.9)] {
+            let micros = results
+                .iter_mut()
+                .map(|it| percentile(&mut it.micros, percent));
+            print_row(&format!("{load}, {name} µs"), micros.map(figure));
         }
+        print_beside_etcd(
+            &format!("{load}, CPU µs a write"),
+            &format!("{load}, CPU time as a share of etcd's"),
+            &results.map(|it| it.cpu_micros),
+        );
     }
     Ok(())
 }
 
 pub(crate) fn compare_reads(options: &Options) -> Result<()> {
-    let mut clusters = [
+    let clusters = [
         Cluster::driver(options, 3)?,
         Cluster::driver_with_leases(options, 3)?,
         Cluster::etcd(options)?,
     ];
-    for cluster in &mut clusters {
+    for cluster in &clusters {
         load(cluster, PIPELINED, VALUE_BYTES, 0..SMALL_KEYS)?;
-        // A burst of writes enlarges a buffer of etcd 3.4, which every later read copies.
-        for node in &mut cluster.nodes {
-            node.restart(cluster.system)?;
-        }
     }
-    println!("| | reads | median µs | reads a CPU second |\n|---|--:|--:|--:|");
+    println!("\n| | `raft_driver::server` | with `lease_reads` | etcd |\n|---|--:|--:|--:|");
     let results = take_turns(&clusters, CONNECTIONS, Client::reading)?;
-    for (cluster, (mut micros, used)) in clusters.iter().zip(results) {
-        let name = cluster.system;
-        let reads = micros.len();
-        let median = percentile(&mut micros, 50.0);
-        let rate = reads as f64 / used.as_secs_f64();
-        println!("| {name:?} | {reads} | {median:.0} | {rate:.0} |");
-    }
+    let rates = results.map(|it| Vec::from_iter(it.cpu_micros.iter().map(|micros| 1e6 / micros)));
+    print_beside_etcd("reads a CPU second", "times etcd", &rates);
     Ok(())
 }
 

@@ -4,18 +4,22 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use bench_floor::Spread;
 
 use crate::client::{Client, random_keys};
 use crate::cluster::Cluster;
-use crate::{SMALL_KEYS, VALUE_BYTES, percentile};
+use crate::{SMALL_KEYS, VALUE_BYTES, percentile, print_kv_and_etcd};
 
 /// What the floor is sent, which is the same `SET` as kv, and what it answers.
 pub(crate) const REQUEST_BYTES: usize = 43 + VALUE_BYTES;
 pub(crate) const ANSWER: [u8; 5] = *b"+OK\r\n";
 
 const TURNS: usize = 200;
+/// A turn is too short for a ratio of its own, so consecutive turns count together as a run.
+const RUNS: usize = 10;
 const WRITES_PER_TURN: usize = 20;
 
+/// The clusters are the floor, kv and etcd.
 pub(crate) fn compare(clusters: [&Cluster; 3]) -> Result<()> {
     let (mut clients, mut keys) = (Vec::new(), random_keys(SMALL_KEYS));
     for cluster in clusters {
@@ -33,14 +37,12 @@ pub(crate) fn compare(clusters: [&Cluster; 3]) -> Result<()> {
             }
         }
     }
-    let floor = percentile(&mut clients[0].1, 50.0);
-    for (cluster, (_, micros)) in clusters.iter().zip(&mut clients) {
-        let [median, tail] = [50.0, 99.0].map(|percent| percentile(micros, percent));
-        println!(
-            "one client's write, {:?}: median {median:.0} us, 99th percentile {tail:.0} us: {:.2} times the baseline",
-            cluster.system,
-            median / floor
-        );
-    }
+    let [floor, kv, etcd] = [0, 1, 2].map(|at| {
+        let runs = clients[at].1.chunks_mut(TURNS / RUNS * WRITES_PER_TURN);
+        Vec::from_iter(runs.map(|micros| percentile(micros, 50.0)))
+    });
+    print_kv_and_etcd("one client's write, median µs", &kv, &etcd);
+    let [kv, etcd] = [kv, etcd].map(|it| Spread::of_ratios(&it, &floor));
+    println!("| the same, times the floor | {kv} | {etcd} | |");
     Ok(())
 }

@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
+use bench_floor::{Spread, figure};
 
 use cluster::Cluster;
 use latency::{ANSWER, REQUEST_BYTES};
@@ -93,6 +94,7 @@ fn run(directory: &str, mut rest: &[&str]) -> Result<()> {
     ] = PARTS.map(|part| parts.contains(&part));
     if rate || latency {
         let (etcd, kv) = (Cluster::etcd(&options)?, Cluster::kv(&options, 3)?);
+        println!("\n| | kv | etcd | kv, times etcd |\n|---|--:|--:|--:|");
         if latency {
             latency::compare([&Cluster::floor(&options)?, &kv, &etcd])?;
         }
@@ -138,12 +140,30 @@ fn compare_rates(clusters: [&Cluster; 2], in_flight: usize) -> Result<()> {
             rates.push(client::load(cluster, in_flight, VALUE_BYTES, keys)?.rate);
         }
     }
-    let [kv, etcd] = rates.map(|mut rates| percentile(&mut rates, 50.0));
-    println!(
-        "writes per second, {CONNECTIONS} connections with {in_flight} in flight: kv {kv:.0}, etcd {etcd:.0}: {:.1} times",
-        kv / etcd
-    );
+    let name = format!("writes a second, {in_flight} in flight on each connection");
+    print_kv_and_etcd(&name, &rates[0], &rates[1]);
     Ok(())
+}
+
+/// Prints the median run of each system, and their ratio.
+fn print_kv_and_etcd(name: &str, kv: &[f64], etcd: &[f64]) {
+    print_row(
+        name,
+        [
+            median(kv),
+            median(etcd),
+            Spread::of_ratios(kv, etcd).to_string(),
+        ],
+    );
+}
+
+fn print_row(name: &str, cells: impl IntoIterator<Item: ToString>) {
+    let cells = Vec::from_iter(cells.into_iter().map(|cell| cell.to_string()));
+    println!("| {name} | {} |", cells.join(" | "));
+}
+
+fn median(runs: &[f64]) -> String {
+    figure(Spread::of(runs.iter().copied()).median)
 }
 
 fn percentile(samples: &mut [f64], percent: f64) -> f64 {
