@@ -56,24 +56,29 @@ fn panels(
     Ok(panels)
 }
 
-/// `Node` is left out, because it has no runtime and openraft has one.
 fn nodes() -> io::Result<Chart> {
-    let section = Section::read(&path(BENCHMARKS), "Instructions")?;
-    let columns = [
-        ("1 command in flight", "1 in flight"),
-        ("256 in flight", "256 in flight"),
+    let section = Section::read(&path(BENCHMARKS), "Beside openraft")?;
+    let contenders = [
+        (Owner::Ours, "raft-driver"),
+        (Owner::Other, "openraft 0.10"),
+        (Owner::Other, "openraft, pipelined"),
     ];
-    #[rustfmt::skip]
-    let rows = [
-        (Owner::Ours, "raft-driver, frames in memory", "`server`, frames in memory"),
-        (Owner::Ours, "raft-driver, TCP", "`server`, TCP"),
-        (Owner::Other, "openraft 0.10, nothing encoded", "openraft, nothing encoded"),
-        (Owner::Other, "openraft 0.10, encoded", "openraft, encoded"),
-    ];
+    let panel = |title| {
+        let mut bars = Vec::new();
+        for (index, (owner, label)) in contenders.into_iter().enumerate() {
+            let figure = section.figure(title, "CPU µs a write", index)?;
+            bars.push(Bar(owner, label, figure));
+        }
+        io::Result::Ok(Panel { title, bars })
+    };
     Ok(Chart {
-        title: "Whole nodes: instructions per command",
-        note: "Three nodes together, in user space, with commands of 16 bytes. Fewer is better.",
-        panels: panels(&section, &columns, &rows)?,
+        title: "Whole nodes: µs of CPU time per durable write",
+        note: "Three nodes together, with TCP and a sync of each write. Lower is better.",
+        panels: vec![
+            panel("1 client")?,
+            panel("64 clients")?,
+            panel("4,096 clients")?,
+        ],
     })
 }
 
@@ -142,10 +147,10 @@ fn cores(heading: &str, note: &'static str) -> io::Result<Chart> {
 
 fn kv_and_etcd() -> io::Result<Chart> {
     let section = Section::read(&path(BENCHMARKS), "Writes, and a large map")?;
-    let panel = |title, row, [kv, etcd]: [usize; 2]| {
+    let panel = |title, row| {
         let bars = vec![
-            Bar(Owner::Ours, "kv", section.figure(row, "result", kv)?),
-            Bar(Owner::Other, "etcd", section.figure(row, "result", etcd)?),
+            Bar(Owner::Ours, "kv", section.figure(row, "kv", 0)?),
+            Bar(Owner::Other, "etcd", section.figure(row, "etcd", 0)?),
         ];
         io::Result::Ok(Panel { title, bars })
     };
@@ -153,8 +158,14 @@ fn kv_and_etcd() -> io::Result<Chart> {
         title: "kv and etcd: durable writes",
         note: "Three nodes of each on one machine.",
         panels: vec![
-            panel("per second, 50 clients (more is better)", "`rate`", [1, 2])?,
-            panel("median µs, 1 client (lower is better)", "`latency`", [1, 3])?,
+            panel(
+                "per second, 50 clients (more is better)",
+                "writes a second, 1 in flight on each connection",
+            )?,
+            panel(
+                "median µs, 1 client (lower is better)",
+                "one client's write, median µs",
+            )?,
         ],
     })
 }
