@@ -38,7 +38,7 @@ impl State for Counter {
     }
 
     fn load(from: &mut Source<'_>) -> Option<Self> {
-        // Only to check a snapshot, since no node falls behind or restarts.
+        // A node receives a snapshot only when it joins, before any command, and none restarts.
         from.take(&mut [0; 8])?;
         Some(Self::default())
     }
@@ -69,7 +69,8 @@ impl Disk<Counter> for Memory {
     }
 
     fn keep(&mut self, _: &Part<'_>) -> Result<Stored, Infallible> {
-        unreachable!("no node falls behind")
+        // Every snapshot consists of zeros, which `read` supplies.
+        Ok(Stored::Done(()))
     }
 
     fn read(&mut self, _: &Snapshot, _: u64, into: &mut [u8]) -> Result<bool, Infallible> {
