@@ -1,8 +1,8 @@
 //! Lets a standby thread run the event loop while the loop's own thread is stuck in a job.
 //!
 //! The loop's own thread runs quick jobs itself, through [`SharedLoop::release_for`]. The standby
-//! thread calls [`SharedLoop::stand_in`] periodically. Both threads are in `runtime::threads`. This
-//! type is generic so that the loom models can check it without a real event loop.
+//! thread calls [`SharedLoop::stand_in`] periodically, in `runtime::standby_thread`. This type is
+//! generic, so it serves a node, a host, and the loom models, which have no real event loop.
 
 use std::mem;
 use std::sync::atomic::Ordering;
