@@ -1,4 +1,5 @@
-//! Hosts of many groups. Most tests run on `testing::Hosts`, and those of `threads` do not.
+//! Hosts of many groups. Most tests run on `testing::Hosts`, and those of `threads` and
+//! `loop_thread` do not.
 
 mod additions;
 mod backups;
@@ -10,6 +11,7 @@ mod fixtures;
 mod health;
 mod isolation;
 mod journal;
+mod loop_thread;
 mod memory;
 mod mistakes;
 mod overload;

@@ -35,6 +35,8 @@
 //! A *replica* is one group's member on one host. Each replica is the same sans-IO state machine as
 //! a standalone [node](super), and produces the same jobs. One event loop serves the replicas that
 //! have work, writes all their records with one sync, and passes their other jobs to thread pools.
+//! While only one group has work, the loop's thread writes its records and applies its commands
+//! itself, as long as that takes less than 2 ms.
 //!
 //! The *catalog*, which is a Raft group too, records which host has which replica. An idle group
 //! stops its heartbeats and frees its buffers. The hosts exchange heartbeats instead, and wake the
@@ -78,7 +80,7 @@
 //! | If a group | Then |
 //! |---|---|
 //! | panics, or its state cannot be opened | Only that member stops. `groups()` shows why, and a restart of the host tries again. |
-//! | hangs in `apply` or a read, or is slow to open | Its thread is replaced, for up to 1,024 such groups, or 48 in a 32-bit process. The catalog has threads of its own. |
+//! | hangs in `apply` or a read, or is slow to open | Its thread is replaced, for up to 1,024 such groups, or 48 in a 32-bit process. If that was the loop's thread, the other groups wait for up to a quarter of a heartbeat interval. The catalog has threads of its own. |
 //! | sends a large snapshot | Transfers take turns, and the short frames of other groups overtake them. |
 //! | keeps old entries, because it is idle or stopped | The host copies them forward, so the journal shrinks. |
 //! | has a member that lags | Above `log_bytes_max` for all groups, snapshots replace the longest logs. A member that is catching up keeps its log, up to four times the state. |
@@ -112,7 +114,7 @@
 // |---|---|
 // | The API | `builder`, `handle`, `placement`, `status`, and `operator` for the program `quorate` |
 // | The event loop | `core`, `setup`, `table`, `counts`, `slowdown` |
-// | Threads | `runtime`, `channels`, `pool`, `task`, and their loom `models` |
+// | Threads | `runtime`, `channels`, `pool`, `task`, `probation`, and their loom `models` |
 // | The catalog | `catalog`, `view`, `requests` |
 // | Other hosts | `links`, `peers` |
 // | Whether a host may stop | `checks` at the host that asks, `inquiries` at those that answer |
@@ -138,6 +140,7 @@ mod operator;
 mod peers;
 mod placement;
 mod pool;
+mod probation;
 mod requests;
 mod runtime;
 mod setup;

@@ -175,7 +175,8 @@ impl Builder {
     }
 
     /// How many threads apply commands and serve reads: 2 by default, and at most 256. While all
-    /// are stuck in slow states, the host adds up to 1,024, or 48 in a 32-bit process.
+    /// are stuck in slow states, the host adds up to 1,024, or 48 in a 32-bit process. While only
+    /// one group has work, the event loop's thread does it if it is quick.
     pub const fn apply_threads(mut self, threads: usize) -> Self {
         self.threads = threads;
         self

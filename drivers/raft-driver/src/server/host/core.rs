@@ -232,6 +232,18 @@ impl Core {
         }
     }
 
+    /// Whether a task is the work of one group, and is expected to be quick.
+    pub(super) fn is_quick(&self, task: &Task) -> bool {
+        match task {
+            Task::Journal(journal, _) => journal.is_quick(),
+            Task::Job(slot, job) => {
+                let entry = self.table.entries.get(slot);
+                !job.is_long() && entry.is_some_and(|entry| entry.probation.is_over())
+            }
+            Task::Open(..) | Task::Opened(..) | Task::Close(..) | Task::Closed(_) => false,
+        }
+    }
+
     /// Returns the real time at which `serve` is next due.
     pub(crate) fn poll_timeout(&self) -> Instant {
         let waking = (!self.waking.is_empty()).then_some(self.timers.waking);

@@ -59,11 +59,12 @@ use quorum::NodeId;
 
 use super::call::Slot;
 use super::mailbox::Shared;
+use super::standby::SharedLoop;
 use super::{Signal, call, mailbox, model, sync, wait};
 use crate::server::host::Status;
 use crate::server::{Error, Stop};
 use channels::{Channels, Mail};
-use pool::Pool;
+use pool::{Pool, timed};
 use task::Task;
 
 /// Creates a host's channels, and the signal that wakes its loop.
@@ -75,15 +76,20 @@ fn channels() -> (Arc<Channels>, Arc<Signal>) {
     (channels, signal)
 }
 
+/// Waits for mail once. Returns how many finished tasks and woken replicas it has brought.
+fn turn(channels: &Channels, signal: &Signal) -> usize {
+    if channels.fall_asleep() {
+        signal.wait();
+    }
+    let mut mail = Mail::default();
+    channels.collect(&mut mail);
+    mail.done.len() + mail.woken.len()
+}
+
 /// Runs the loop until it has collected `count` finished tasks and woken replicas in total.
 fn collect(channels: &Channels, signal: &Signal, mut count: usize) {
     while count > 0 {
-        if channels.fall_asleep() {
-            signal.wait();
-        }
-        let mut mail = Mail::default();
-        channels.collect(&mut mail);
-        count -= mail.done.len() + mail.woken.len();
+        count -= turn(channels, signal);
     }
 }
 
@@ -140,6 +146,49 @@ fn a_task_that_hangs_keeps_no_idle_thread_from_the_next_one() {
         pool.submitted.extend(tasks());
         pool.serve(Instant::ZERO).unwrap();
         collect(&channels, &signal, 2);
+        pool.finish();
+    });
+}
+
+/// The task on the loop's thread ends only once the standby thread has started another one. That
+/// thread then waits for mail, and the two tasks race to end its wait.
+#[test]
+fn no_task_is_lost_while_the_standby_thread_hands_the_loop_back() {
+    let mut builder = loom::model::Builder::new();
+    builder.preemption_bound = Some(2);
+    builder.check(|| {
+        let (channels, signal) = channels();
+        let latch = Arc::new(Signal::default());
+        let mut pool = Pool::new("model", sync::Stack::Large, (1, 1), &channels);
+        pool.submitted.push(Task::Waits(Arc::clone(&latch)));
+        let hung = pool.take_lone(|_| true).unwrap();
+        pool.submitted.push(Task::Sets(latch));
+
+        // The loop consists of the pool, and the number of tasks that have not come back.
+        let shared_loop = Arc::new(SharedLoop::new((pool, 2)));
+        let held = shared_loop.take();
+        let for_standby = (shared_loop.clone(), channels.clone(), signal.clone());
+        let standby = spawn(move || {
+            let (shared_loop, channels, signal) = for_standby;
+            let (mut seen, mut has_stood_in) = (0, false);
+            while !has_stood_in {
+                loom::thread::yield_now();
+                shared_loop.stand_in(&mut seen, |(pool, left)| {
+                    has_stood_in = true;
+                    pool.serve(Instant::ZERO).unwrap();
+                    *left -= turn(&channels, &signal);
+                    true
+                });
+            }
+        });
+
+        let run = || channels.post_done(timed(hung));
+        let held = shared_loop.release_for(held, run, || signal.set());
+        collect(&channels, &signal, held.1);
+        drop(held);
+        standby.join().unwrap();
+        let (pool, _) = Arc::into_inner(shared_loop).unwrap().into_inner();
+        assert!(pool.is_idle());
         pool.finish();
     });
 }

@@ -344,6 +344,9 @@ impl Core {
                 if let Some(fetches) = fetched_for(&job).and_then(|to| self.fetches.get_mut(&to)) {
                     fetches.running -= 1;
                 }
+                if job.has_only_applied() {
+                    entry.probation.record(job.took);
+                }
                 self.give_back(slot, job, link);
             }
             // The replica was stopped while it was being opened.
