@@ -14,29 +14,40 @@ const WAKE_UP: Duration = Duration::from_micros(10);
 /// The probation after a start, and after a slow task that was on probation itself. Such a task has
 /// run in a pool, so it has not delayed the loop.
 const TASKS_MIN: u16 = 8;
-/// The probation after a task that has hung.
-const TASKS_MAX: u16 = 10_000;
 
-/// How many more tasks have to be quick before one may run on the loop's thread.
-pub(super) struct Probation(u16);
+/// Keeps tasks in their pool until enough of them have been quick.
+pub(super) struct Probation {
+    /// How many more tasks have to be quick.
+    tasks: u16,
+    /// That number after a task that has hung.
+    tasks_max: u16,
+}
 
 impl Probation {
-    pub(super) const fn new() -> Self {
-        Probation(TASKS_MIN)
-    }
+    pub(super) const OF_STATE: Self = Probation {
+        tasks: TASKS_MIN,
+        tasks_max: 10_000,
+    };
+    /// Every disk has a slow sync now and then, which delays the writes of all groups on whichever
+    /// thread it runs. So the journal is trusted again much sooner.
+    pub(super) const OF_JOURNAL: Self = Probation {
+        tasks: TASKS_MIN,
+        tasks_max: 32,
+    };
 
     pub(super) const fn is_over(&self) -> bool {
-        self.0 == 0
+        self.tasks == 0
     }
 
     /// Records how long a task has run, on whichever thread.
     pub(super) fn record(&mut self, took: Duration) {
-        let left = self.0.saturating_sub(1);
-        self.0 = if took <= QUICK {
+        let left = self.tasks.saturating_sub(1);
+        self.tasks = if took <= QUICK {
             left
         } else if self.is_over() {
             let tasks = (took - QUICK).as_nanos() / WAKE_UP.as_nanos();
-            u16::try_from(tasks).map_or(TASKS_MAX, |tasks| tasks.clamp(TASKS_MIN, TASKS_MAX))
+            let tasks = u16::try_from(tasks).unwrap_or(u16::MAX);
+            tasks.clamp(TASKS_MIN, self.tasks_max)
         } else {
             left.max(TASKS_MIN)
         };
@@ -59,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_probation_grows_with_the_delay_up_to_a_limit() {
-        let mut probation = Probation::new();
+        let mut probation = Probation::OF_STATE;
         assert_eq!(serve_out(&mut probation), 8);
         let tasks = [2, 3, 25, 200, 3_600_000].map(|millis| {
             probation.record(Duration::from_millis(millis));
@@ -69,8 +80,16 @@ mod tests {
     }
 
     #[test]
+    fn one_slow_sync_keeps_the_journal_in_its_pool_only_briefly() {
+        let mut probation = Probation::OF_JOURNAL;
+        serve_out(&mut probation);
+        probation.record(Duration::from_secs(1));
+        assert_eq!(serve_out(&mut probation), 32);
+    }
+
+    #[test]
     fn a_slow_task_in_the_pool_prolongs_a_probation_only_a_little() {
-        let mut probation = Probation::new();
+        let mut probation = Probation::OF_STATE;
         for _ in 0..100 {
             probation.record(Duration::from_secs(1));
         }
