@@ -12,3 +12,4 @@ pub(super) mod restore_outcome;
 pub(super) mod serialize;
 pub(super) mod status;
 pub(super) mod verification;
+pub(super) mod waiting;
