@@ -8,7 +8,10 @@ fn change<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> Option<
     let refusal = encode_command(&value, usize::MAX, &mut Vec::new())
         .err()
         .map(text);
-    assert_eq!(encode_answer(&value).err().map(text), refusal);
+    assert_eq!(
+        encode_answer(&value, &mut Vec::new()).err().map(text),
+        refusal
+    );
     if let Ok(read) = read::<T>(&encoded(&value)[..]) {
         assert_eq!(Outline::of(&value).change_to(&Outline::of(&read)), refusal);
     }
