@@ -7,6 +7,7 @@
 //! `SEEDS=N` runs the seeds up to N, from `FIRST_SEED` on. `SEED=N` runs one, and prints its trace.
 //! `OPERATIONS=Origins,Snapshots` gives each run exactly these operations.
 
+mod alone;
 mod bundles;
 mod clients;
 mod failover;

@@ -97,6 +97,17 @@ impl Node {
         Ok(())
     }
 
+    /// Campaigns without waiting for the stickiness period, if this node is the only member.
+    pub(crate) fn resume_alone(&mut self, now: Instant) {
+        let is_alone = self.slots.len() == 1 && self.is_voter();
+        // With any other vote, this node has not led its term, and that term's leader may live.
+        if is_alone && self.storage.vote() == Some(self.storage.identity) {
+            self.election.sticky_until = self.now;
+            // After a refusal, the election timeout applies.
+            let _ = self.campaign(now);
+        }
+    }
+
     /// Whether this node leads and has committed an entry of its own term.
     pub(crate) fn is_established(&self) -> bool {
         match &self.role {

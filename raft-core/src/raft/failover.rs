@@ -23,6 +23,17 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.node_and_memory().0.campaign(now)
     }
 
+    /// After a restart: campaigns at once, if this node is the only member and has voted for itself
+    /// in its term. Otherwise it does nothing. This is for `raft-driver`, and is not a stable API.
+    ///
+    /// The call ends the [stickiness period](Raft::stickiness), on which a lease may rely. Only a
+    /// leader that has removed itself can have such a lease. So every leader of the group must
+    /// [revoke](Raft::revoke_lease) its lease before each read while it has no vote.
+    #[doc(hidden)]
+    pub fn resume_alone(&mut self, now: Instant) {
+        self.node_and_memory().0.resume_alone(now);
+    }
+
     /// Cancels a [`transfer`](Raft::transfer) and returns its target, if one was in progress.
     ///
     /// This node accepts proposals again. A target that was already told to campaign may still take

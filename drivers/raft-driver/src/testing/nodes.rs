@@ -331,10 +331,11 @@ impl SimulatedNode {
         let storage = Storage::new(self.directory.clone());
         let seed = network.random.next();
         // Without optimisation, a start of Paxos takes most of the stack of a test's thread.
-        let replica = start_thread::run(move |_| {
+        let mut replica = start_thread::run(move |_| {
             let replayed = ReplayedJournal::read(engine, &storage, &parts.settings)?;
             Replica::open(parts, &storage, replayed, seed)
         })?;
+        replica.resume_alone();
 
         let shared = replica.shared();
         let has_mail = Arc::new(AtomicBool::new(true));

@@ -4,10 +4,10 @@ use std::assert_matches;
 use std::time::Duration;
 
 use raft_driver::server::host::Placement;
-use raft_driver::server::{Alarm, Error, Position, SmallGroups, Status};
+use raft_driver::server::{Alarm, Error, Position, Settings, SmallGroups, Status};
 
 use super::repairs::with_group;
-use super::world::{Command, SECOND, SETTINGS, World, names, push};
+use super::world::{Command, Ledger, SECOND, SETTINGS, World, names, push};
 
 /// Quiet groups that host 1 leads.
 fn asleep(groups: usize) -> (World, Vec<String>) {
@@ -310,4 +310,19 @@ fn the_keys_of_a_full_state_expire_in_an_idle_group() {
     world.wait(|_| group.status().alarms == [Alarm::StateTooLarge]);
     world.fall_asleep();
     assert_eq!(group.status().alarms, []);
+}
+
+#[test]
+fn a_group_with_one_member_serves_at_once_after_a_restart() {
+    for hosts in [1, 3] {
+        let mut world = World::with_settings(hosts, Settings::new());
+        world.create(&["g"], &Placement::on(&[1]));
+        world.push(1, "g", 1..=1, 0);
+        world.restart(1);
+        let began = world.elapsed();
+        world.run_until(|hosts| hosts.host(1).group::<Ledger>("g").is_ok());
+        world.push(1, "g", 2..=2, 0);
+        let pause = world.elapsed() - began;
+        assert!(pause < SECOND * 3 / 20, "{pause:?} with {hosts} hosts");
+    }
 }

@@ -193,3 +193,37 @@ fn a_refused_recovery_stays_refused_when_the_others_are_down() {
     cluster.stop_all(1..=3);
     assert_eq!(numbers(&recover(&cluster).unwrap()), [1, 2]);
 }
+
+raft_only! {
+    use std::time::Duration;
+
+    use raft_driver::raft_core::Role;
+
+    use super::cluster::SHORT;
+
+    #[test]
+    fn a_lone_successor_waits_at_a_restart_only_if_it_has_old_addresses_to_probe() {
+        const HOUR: Duration = Duration::from_secs(3600);
+        for has_moved in [false, true] {
+            let mut cluster: Cluster = Cluster::tcp(1);
+            push(&cluster[1], 1..=1);
+            cluster.stop(1);
+            if has_moved {
+                cluster.site.all[0].1 = cluster.site.address(2).to_owned();
+            }
+            let lost = inspect(cluster.site.path(1)).unwrap().group;
+            let recovered = cluster.site.successor(1).recover(lost, Ledger::default());
+            cluster.adopt(recovered.unwrap());
+            push(&cluster[1], 2..=2);
+
+            cluster.site.settings = SETTINGS.election_timeout(HOUR, 2 * HOUR);
+            cluster.restart(1);
+            if has_moved {
+                assert!(cluster[1].with_timeout(SHORT).read(|_| ()).wait().is_err());
+                assert_eq!(cluster[1].status().role, Role::Follower);
+            } else {
+                push(&cluster[1], 3..=3);
+            }
+        }
+    }
+}

@@ -74,6 +74,11 @@ const EXCEPTIONS: &[(&str, &[&str], &str)] = &[
         ],
         SLOW_LINKS,
     ),
+    (
+        "raft-core",
+        &["Raft::resume_alone"],
+        "Only servers call it, when they restart.",
+    ),
 ];
 /// The rest of this crate is for servers, or is called by its node.
 const DRIVER: (&str, &str) = ("raft-driver", "drivers/raft-driver/src/node");

@@ -4,6 +4,7 @@
 //! journal and the snapshot before the first turn. `origin` also writes its small file while the
 //! replica runs, when the node enters or begins a cluster. A command passes through none of them.
 
+mod alone;
 pub(in crate::server) mod backup;
 pub(super) mod creation;
 pub(crate) mod database;
