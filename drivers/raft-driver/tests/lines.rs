@@ -41,14 +41,6 @@ fn readmes_show_the_typed_server_in_35_lines() {
 }
 
 #[test]
-fn front_page_shows_the_core_without_std() {
-    let program = read("../../raft-core/examples/without_std.rs");
-    let (_, code) = program.split_once("\n\n").expect("a comment comes first");
-    let (shown, _) = code.split_once("\n#[cfg(test)]").expect("a test follows");
-    assert!(read("../../README.md").contains(&format!("```rust\n{shown}```")));
-}
-
-#[test]
 fn three_boards_take_40_lines_and_the_readme_shows_them() {
     let program = read("../../examples/firmware/lamps/src/lib.rs");
     assert!(own_lines(&program) <= 40, "{}", own_lines(&program));

@@ -7,10 +7,11 @@ use std::rc::Rc;
 use raft_driver::embedded_storage::nor_flash::{
     ErrorType, NorFlash, NorFlashErrorKind, ReadNorFlash,
 };
-use raft_driver::{Duration, Instant, Outcome, Output};
+use raft_driver::{Duration, Instant, NodeId, Outcome};
 
-use crate::board::{Board, Input, MEMBERS};
+use crate::board::{self, Board, Input};
 
+const MEMBERS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 const FLASH_BYTES: usize = 16 << 10;
 const TICK: Duration = Duration::from_millis(20);
 
@@ -87,7 +88,7 @@ impl Group {
     fn start(&mut self, index: usize) -> Board<Chip> {
         self.seed += 1;
         let chip = self.chips[index].clone();
-        Board::start(MEMBERS[index], chip, self.seed, self.now).expect("the board starts")
+        board::start(MEMBERS[index], chip, self.seed, self.now).expect("the board starts")
     }
 
     pub(crate) fn restart(&mut self, index: usize) {
@@ -95,21 +96,17 @@ impl Group {
     }
 
     pub(crate) fn turn(&mut self, index: usize, input: Input<'_>) {
-        let turned = self.boards[index].turn(self.now, input, &mut |output| match output {
-            Output::Send { to, bytes } => {
-                let to = to.value() as usize - 1;
-                self.network.push_back((index, to, bytes.to_vec()));
-            }
-            Output::Answer {
-                outcome: Outcome::Done(sum),
-                ..
-            } => {
+        let send = |to: NodeId, bytes: &[u8]| {
+            let to = to.value() as usize - 1;
+            self.network.push_back((index, to, bytes.to_vec()));
+        };
+        let answer = |_, outcome| {
+            if let Outcome::Done(sum) = outcome {
                 // Each command adds to the sum, so a repeated one means that a command was lost.
                 assert!(self.answers.insert(sum), "two commands made the sum {sum}");
             }
-            Output::Overgrown => panic!("the state does not fit the flash"),
-            Output::Answer { .. } | Output::Read { .. } | Output::Event(_) => {}
-        });
+        };
+        let turned = board::turn(&mut self.boards[index], self.now, input, send, answer);
         turned.expect("the board runs");
     }
 
@@ -135,7 +132,7 @@ impl Group {
     }
 
     pub(crate) fn sums(&self) -> [u64; 3] {
-        [0, 1, 2].map(|index| self.boards[index].0.state().0)
+        [0, 1, 2].map(|index| self.boards[index].state().0)
     }
 
     /// One byte chooses an event, and the board or the message that it happens to.

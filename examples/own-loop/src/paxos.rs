@@ -1,25 +1,28 @@
-//! One of three boards that replicate a sum. Start it, and call [`Board::turn`] for ever.
+//! One of three boards that replicate a sum. Call [`start`], and then [`turn`] for ever.
+//!
+//! After each turn, log what `poll_notice` reports. After an error, start the board again, and
+//! after [`Failure::Amnesia`] erase its flash first.
+//!
+//! Every board gets the same name and seeds, at every start. Once all three vote, an erased board
+//! joins again by itself. If one is erased before that, no command was acknowledged yet, so erase
+//! all three.
+//!
+//! A state that outgrows the room for a snapshot gives [`Output::Overgrown`], and commands soon
+//! fail. A sum cannot grow, so this loop ignores that output.
 
-use paxos_driver::embedded_storage::nor_flash::NorFlash;
+use paxos_driver::embedded_storage::nor_flash::{ErrorType, NorFlash};
 use paxos_driver::{Config, Entry, Failure, Flash, Instant, Node, NodeId, Origin, Output};
 use paxos_driver::{Outcome, Sink, Source, State, flashlog};
 
-/// Every board gets the same list, at every start. Once all three vote, an erased board joins again
-/// by itself. If one is erased before that, no command was acknowledged yet, so erase all three.
-pub const MEMBERS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
-/// An empty board joins only boards with the same name. Give each installation its own.
-const NAME: &str = "installation 1";
-
-/// The replicated state. The node saves it as a snapshot when its log fills up.
-#[derive(Default, Debug)]
+#[derive(Default)]
 pub struct Sum(pub u64);
+pub type Amount = [u8; 1];
 
 impl State for Sum {
     type Answer = u64;
 
     fn apply(&mut self, command: &Entry<'_>) -> u64 {
-        let amount = command.payload.first().copied().unwrap_or(0);
-        self.0 = self.0.saturating_add(amount.into());
+        self.0 += command.payload.first().copied().map_or(0, u64::from);
         self.0
     }
 
@@ -32,68 +35,44 @@ impl State for Sum {
     }
 }
 
-/// The most that `save` writes. A larger state gives `Output::Overgrown`, and commands soon fail.
-const SNAPSHOT_BYTES: usize = 8;
+/// A node with 4 KiB for a record, 8 bytes for a snapshot, and 1 KiB for its log.
+pub type Board<F> = Node<Sum, Flash<F, [u8; 4096], 8>, Amount, [u8; 1024]>;
+pub type Result<T, F> = core::result::Result<T, Failure<flashlog::Error<<F as ErrorType>::Error>>>;
 
-/// An amount to add.
-pub type Command = [u8; 1];
-/// After an error, start the board again. After [`Failure::Amnesia`], erase its flash first.
-pub type Result<T, E> = core::result::Result<T, Failure<flashlog::Error<E>>>;
-
-/// What has ended the board's sleep.
-#[derive(Clone, Copy, Debug)]
-pub enum Input<'a> {
-    /// A message from another board. The link must vouch for its sender and its integrity.
-    Message(NodeId, &'a [u8]),
-    /// A client's command. Any board takes it.
-    Command(Command),
-    /// The time that the last turn has returned.
-    Timeout,
+/// Restarts from at least 16 KiB of flash, or forms the group. `seed` is new entropy each time.
+pub fn start<F: NorFlash>(me: NodeId, flash: F, seed: u64, now: Instant) -> Result<Board<F>, F> {
+    let name = "installation 1"; // give each group of boards its own
+    let seeds = &[1, 2, 3].map(NodeId::new);
+    let origin = Origin::Seeds { name, seeds };
+    let disk = Flash::new(flash, [0; 4096]);
+    let memory = ([0; 1024], Default::default()); // for the log, and for waiting clients
+    Node::start(Config::builder(me), origin, disk, memory, seed, now)
 }
 
-/// A node with 1 KiB of log, and 4 KiB for a record.
-#[derive(Debug)]
-pub struct Board<F>(pub Node<Sum, Flash<F, [u8; 4096], SNAPSHOT_BYTES>, Command, [u8; 1024]>);
+pub enum Input<'a> {
+    Message(NodeId, &'a [u8]), // your link must vouch for the sender and the bytes
+    Command(Amount),
+    Timeout, // at `board.poll_timeout()`, and at least once a second
+}
 
-impl<F: NorFlash> Board<F> {
-    /// Restarts from the flash. If that is empty, the board forms the group or joins it. `flash`
-    /// is a partition of 16 KiB or more, and `seed` is new entropy at every start.
-    ///
-    /// # Errors
-    ///
-    /// The flash has failed, is too small, or holds other data.
-    pub fn start(me: NodeId, flash: F, seed: u64, now: Instant) -> Result<Self, F::Error> {
-        let (name, seeds) = (NAME, &MEMBERS);
-        let (settings, origin) = (Config::builder(me), Origin::Seeds { name, seeds });
-        let disk = Flash::new(flash, [0; 4096]);
-        let memory = ([0; 1024], Default::default());
-        Node::start(settings, origin, disk, memory, seed, now).map(Board)
+pub fn turn<F: NorFlash>(
+    board: &mut Board<F>,
+    now: Instant,
+    input: Input<'_>,
+    mut send: impl FnMut(NodeId, &[u8]),
+    mut answer: impl FnMut(Amount, Outcome<u64>),
+) -> Result<(), F> {
+    let is_outvoted = board.is_outvoted(); // its state differs from that of a majority
+    let out = &mut |output: Output<'_, Sum, Amount>| match output {
+        Output::Send { to, bytes } => send(to, bytes),
+        Output::Answer { client, .. } if is_outvoted => answer(client, Outcome::Unknown),
+        Output::Answer { client, outcome } => answer(client, outcome),
+        Output::Read { .. } | Output::Overgrown | Output::Event(_) => {}
+    };
+    match input {
+        Input::Message(from, bytes) => board.handle(now, from, bytes, out)?,
+        Input::Command(amount) => board.execute(now, amount, out),
+        Input::Timeout => {}
     }
-
-    /// Handles an input, and returns when to wake. Sleep until then, but for a second at most.
-    /// `out` gets the messages to send, and the outcome of each command. Then log `poll_notice`.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
-    pub fn turn(
-        &mut self,
-        now: Instant,
-        input: Input<'_>,
-        out: &mut dyn FnMut(Output<'_, Sum, Command>),
-    ) -> Result<Option<Instant>, F::Error> {
-        // A board whose state differs from that of a majority withholds its answers.
-        let (is_outvoted, outcome) = (self.0.is_outvoted(), Outcome::Unknown);
-        let out = &mut |output: Output<'_, Sum, Command>| match output {
-            Output::Answer { client, .. } if is_outvoted => out(Output::Answer { client, outcome }),
-            output => out(output),
-        };
-        match input {
-            Input::Message(from, bytes) => self.0.handle(now, from, bytes, out)?,
-            Input::Command(command) => self.0.execute(now, command, out),
-            Input::Timeout => {}
-        }
-        self.0.serve(now, out)?; // sends, stores, applies, compacts and admits members
-        Ok(self.0.poll_timeout())
-    }
+    board.serve(now, out) // sends, stores, applies, takes snapshots and admits members
 }

@@ -14,12 +14,12 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::tools::{self, Context, Scratch};
 use crate::workspace::{self, Package};
 
-/// The repository's README shows its first example.
+/// Both programs of the repository's README use it, and the map is its first example.
 const DRIVER: &str = "quorate-raft-driver";
 /// The first example of each is a server, of which three are started and killed.
 const SERVERS: [&str; 2] = [DRIVER, "quorate-paxos-driver"];
@@ -68,6 +68,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     user.run(Source::Git, &all)?;
     user.run(Source::Registry, &all)?;
     println!("   they run with the libraries from a git URL, and from packages");
+    user.build_board(Source::Git, "board")?;
+    println!("   the front page's board builds from a git URL");
     for name in SERVERS {
         println!("   three servers of {name}'s README lose nothing when one is killed, or all");
     }
@@ -81,8 +83,9 @@ pub(crate) fn release_step(context: &Context) -> Result<()> {
     package::install(&user, &["--no-verify"])?;
     let count = user.libraries.len();
     println!("   {count} packages are in a local registry");
-    let driver = user.libraries.iter().find(|it| it.name == DRIVER);
-    user.run(Source::Registry, &[driver.context(DRIVER)?])?;
+    user.build_board(Source::Registry, "registry/board")?;
+    println!("   the README's board builds with only its own dependency line");
+    user.run(Source::Registry, &[user.driver()?])?;
     println!("   three servers of the README's map lose nothing when one is killed, or all");
 
     let project = user.empty_program("registry/no-std", "no-std")?;
@@ -178,17 +181,42 @@ impl<'a> User<'a> {
         self.command("cargo", arguments, directory)
     }
 
-    /// The repository's README has the driver's dependency line and example, so this checks it too.
+    fn driver(&self) -> Result<&Package> {
+        let driver = self.libraries.iter().find(|it| it.name == DRIVER);
+        driver.context(DRIVER)
+    }
+
+    /// The sections of the repository's README that have the board and the map.
+    fn front_page(&self) -> Result<[String; 2]> {
+        let page = self.repository.read("README.md")?;
+        match readme::sections_with_code(&page)[..] {
+            [board, map] => Ok([board.into(), map.into()]),
+            _ => bail!("README.md must have two sections with Rust code: the board and the map"),
+        }
+    }
+
+    /// The front page's map has the driver's dependency lines and example, so this checks it too.
     fn front_page_shows_the_driver(&self) -> Result<()> {
-        let front = self.repository.read("README.md")?;
-        let page = workspace::find(self.context, DRIVER)?.folder + "/README.md";
+        let [_, map] = self.front_page()?;
+        let page = format!("{}/README.md", self.driver()?.folder);
         let driver = self.repository.read(&page)?;
         ensure!(
-            readme::dependency_lines(&front) == readme::dependency_lines(&driver)
-                && readme::first_example(&front) == readme::first_example(&driver),
-            "README.md must have the dependency line and the first example of {page}"
+            readme::dependency_lines(&map) == readme::dependency_lines(&driver)
+                && readme::first_example(&map) == readme::first_example(&driver),
+            "the map in README.md must have the dependency lines and the first example of {page}"
         );
         Ok(())
+    }
+
+    /// Builds the front page's board as a library, with only its own dependency line.
+    fn build_board(&self, source: Source, folder: &str) -> Result<()> {
+        let [board, _] = self.front_page()?;
+        let project = self.empty_program(folder, "board")?;
+        self.add_dependencies(&board, self.driver()?, source, &project)?;
+        let code = readme::first_block(&board).context("the board has no code")?;
+        fs::write(project.join("src/lib.rs"), code)?;
+        self.context
+            .run(&mut self.cargo(&["build", "--lib"], &project))
     }
 
     /// Writes a workspace with one program for each of these libraries, made from its README.
@@ -229,30 +257,41 @@ impl<'a> User<'a> {
         Ok(self.path(folder))
     }
 
-    /// Runs the README's dependency lines in a shell, and pastes its first example.
-    fn follow_readme(&self, library: &Package, source: Source, folder: &str) -> Result<()> {
+    /// Runs a page's dependency lines in a shell, and takes the library from this source.
+    fn add_dependencies(
+        &self,
+        page: &str,
+        library: &Package,
+        source: Source,
+        project: &Path,
+    ) -> Result<()> {
         let as_typed = format!("--path \"$QUORATE/{}\"", library.folder);
-        let in_checkout = self.checkout().join(&library.folder);
-        let (files, instead) = match source {
-            Source::Checkout => (in_checkout, as_typed.clone()),
-            Source::Git => {
-                let url = format!("--git \"file://$QUORATE\" {}", library.name);
-                (in_checkout, url)
-            }
-            Source::Registry => (package::unpacked(self, library), library.name.clone()),
+        let instead = match source {
+            Source::Checkout => as_typed.clone(),
+            Source::Git => format!("--git \"file://$QUORATE\" {}", library.name),
+            Source::Registry => library.name.clone(),
         };
-        let page = fs::read_to_string(files.join("README.md"))?;
-        let lines = readme::dependency_lines(&page);
+        let lines = readme::dependency_lines(page);
         ensure!(
             lines.first().is_some_and(|line| line.contains(&as_typed)),
             "its first dependency line must be `cargo add {as_typed}`"
         );
-        let directory = self.path(folder);
         for line in lines {
             let line = line.replace(&as_typed, &instead);
-            let mut shell = self.command("sh", &["-c", &line], &directory);
+            let mut shell = self.command("sh", &["-c", &line], project);
             self.context.run(&mut shell)?;
         }
+        Ok(())
+    }
+
+    /// Runs the README's dependency lines, and pastes its first example.
+    fn follow_readme(&self, library: &Package, source: Source, folder: &str) -> Result<()> {
+        let files = match source {
+            Source::Checkout | Source::Git => self.checkout().join(&library.folder),
+            Source::Registry => package::unpacked(self, library),
+        };
+        let page = fs::read_to_string(files.join("README.md"))?;
+        self.add_dependencies(&page, library, source, &self.path(folder))?;
 
         let write = |file: &str, text: &str| self.scratch.write(&format!("{folder}/{file}"), text);
         let example = readme::first_example(&page).context("it has no Rust example")?;

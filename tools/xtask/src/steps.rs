@@ -207,7 +207,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "release",
-        what: "the README's map and a no_std program run with a release's packages, from a local registry",
+        what: "the README's board builds, and its map and a no_std program run, with a release's packages, from a local registry",
         run: outside::release_step,
     },
     Step {
@@ -408,7 +408,9 @@ fn bare_metal(context: &Context) -> Result<()> {
     let targets = [sysroot::CORTEX_M0, sysroot::CORTEX_M4];
     let sysroot = Sysroot::prepare_for(context, &targets)?;
     let _reserved = Sysroot::reserve(context)?;
-    let libraries = no_std_libraries(context)?;
+    let mut libraries = no_std_libraries(context)?;
+    // Its library has the front page's board.
+    libraries.push(workspace::find(context, "own-loop")?);
     compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M0], &libraries)?;
     alloc_is_absent(context, &sysroot, &targets)?;
     size_report::check_panics(context, &sysroot)
@@ -458,7 +460,7 @@ fn compile_without_alloc(
     });
     // Missing dependencies show before code generation, so a check proves as much as a build.
     // `--release` lets the firmware reuse the macros built here, where its features are the same.
-    let mut cargo = sysroot.cargo(context, &["check", "--release"]);
+    let mut cargo = sysroot.cargo(context, &["check", "--release", "--lib"]);
     cargo.args(features).args(workspace::selection(libraries));
     context.run(cargo.args(targets.iter().flat_map(|target| ["--target", target])))?;
     println!(

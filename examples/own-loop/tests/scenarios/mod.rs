@@ -18,11 +18,11 @@ fn add(group: &mut Group, index: usize, commands: usize) {
 }
 
 fn identity(group: &Group, index: usize) -> Option<Identity> {
-    group.boards[index].0.raft().map(Protocol::identity)
+    group.boards[index].raft().map(Protocol::identity)
 }
 
 fn snapshot_end(group: &Group, index: usize) -> LogIndex {
-    let protocol = group.boards[index].0.raft().expect("it is a member");
+    let protocol = group.boards[index].raft().expect("it is a member");
     Protocol::snapshot(protocol).last.index
 }
 

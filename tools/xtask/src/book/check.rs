@@ -12,8 +12,8 @@ const GUIDE_TESTS: &str = "tools/test-support/manual/tests/pages.rs";
 /// How many Rust blocks of a page are neither doctests nor part of [`GUIDE_TESTS`].
 fn other_blocks(page: &str) -> usize {
     match page {
-        // drivers/raft-driver/tests/lines.rs compares those of these two with programs that CI
-        // builds.
+        // examples/own-loop/tests/raft.rs and drivers/raft-driver/tests/lines.rs compare those of
+        // these two with programs that CI builds.
         "README.md" => 2,
         "drivers/raft-driver/README.md" => 1,
         // The step `templates` links its program for RTIC.

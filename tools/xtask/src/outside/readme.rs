@@ -8,17 +8,25 @@ pub(super) fn dependency_lines(readme: &str) -> Vec<&str> {
     lines.filter(is_added).collect()
 }
 
-/// The first block of Rust code, as a program.
-pub(super) fn first_example(readme: &str) -> Option<String> {
+/// The sections that have a block of Rust code.
+pub(super) fn sections_with_code(readme: &str) -> Vec<&str> {
+    let sections = readme.split("\n## ");
+    sections.filter(|it| it.contains("\n```rust")).collect()
+}
+
+/// The first block of Rust code.
+pub(super) fn first_block(readme: &str) -> Option<String> {
     let block = readme
         .lines()
         .skip_while(|line| !line.starts_with("```rust"))
         .skip(1);
     let lines: Vec<&str> = block.take_while(|line| !line.starts_with("```")).collect();
-    if lines.is_empty() {
-        return None;
-    }
-    let code = lines.join("\n");
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// The first block of Rust code, as a program.
+pub(super) fn first_example(readme: &str) -> Option<String> {
+    let code = first_block(readme)?;
     Some(if code.contains("fn main(") {
         code
     } else {
@@ -41,6 +49,16 @@ mod tests {
     fn first_example_with_a_main_is_taken_as_it_stands() {
         let readme = "```rust\nfn main() {}\n```\n";
         assert_eq!(first_example(readme).as_deref(), Some("fn main() {}"));
+    }
+
+    #[test]
+    fn each_section_with_code_has_its_own_dependency_lines() {
+        let readme = "# A\n## B\n```sh\ncargo add b\n```\n```rust\nb();\n```\n\
+                      ## C\n```sh\ncargo add c\n```\n\
+                      ## D\n```sh\ncargo add d\n```\n```rust\nd();\n```\n";
+        let sections = sections_with_code(readme).into_iter();
+        let lines = Vec::from_iter(sections.map(dependency_lines));
+        assert_eq!(lines, [["cargo add b"], ["cargo add d"]]);
     }
 
     #[test]

@@ -2,7 +2,8 @@
 @online
 @page README.md
 @replace $PWD => $QUORATE
-@run cargo new
+@run cargo new --lib ../board
+@run cargo new ../map
 @page docs/tutorial.md
 @replace $PWD => $QUORATE
 @run cargo new
@@ -21,8 +22,8 @@ cd ../paxos-service
 @page paxos-core/examples/three_nodes/README.md
 @run tokio@1
 
-cargo new ../board
-cd ../board
+cargo new ../firmware
+cd ../firmware
 @page paxos-core/README.md
 @run --features egalitarian
 @page drivers/raft-driver/README.md
