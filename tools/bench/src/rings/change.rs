@@ -34,7 +34,7 @@ pub(super) fn print() {
         peer.remove(&NODES)
     });
     let (few, more) = (peers::buckets(NODES), peers::buckets(NODES + 1));
-    row("pingora-ketama 0.9, built twice", || {
+    row("pingora-ketama 0.10, built twice", || {
         black_box(Continuum::new(&more));
         black_box(Continuum::new(&few));
         true

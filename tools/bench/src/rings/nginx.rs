@@ -25,7 +25,7 @@ pub(super) const LOOKUPS: &[Registered] = &[
     Registered::alone("hashring, without features", Side::Ours, |load| {
         find(load, ring, |ring, key| ring.owner(Key::at(crc32(key))))
     }),
-    Registered::alone("pingora-ketama 0.9", Side::Peer, |load| {
+    Registered::alone("pingora-ketama 0.10", Side::Peer, |load| {
         find(load, continuum, peers::server_of)
     }),
 ];

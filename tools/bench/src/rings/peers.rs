@@ -112,7 +112,7 @@ pub(super) const LOOKUPS: &[Registered] = &[
     Registered::alone("consistent_hash_ring 0.8", Side::Peer, |load| {
         find(load, consistent, |ring, key| *ring.get(key.hash()))
     }),
-    Registered::alone("pingora-ketama 0.9", Side::Peer, |load| {
+    Registered::alone("pingora-ketama 0.10", Side::Peer, |load| {
         let build = |nodes| Continuum::new(&buckets(nodes));
         find(load, build, server)
     }),

@@ -90,7 +90,7 @@ pub(super) fn print() {
             ring.get(&key.hash()).map_or(0, |point| point.0)
         });
         let rings = [nodes, nodes - 1].map(|nodes| Continuum::new(&peers::buckets(nodes)));
-        row("pingora-ketama 0.9", nodes, &rings, peers::server);
+        row("pingora-ketama 0.10", nodes, &rings, peers::server);
         let (all, mut rest) = (peers::anchor(nodes), peers::anchor(nodes));
         rest.remove_resource(&(nodes - 1)).expect("it was there");
         row("anchorhash 0.2", nodes, &[all, rest], |anchor, key| {
