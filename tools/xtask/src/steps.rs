@@ -51,7 +51,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "integration",
-        what: "the tests marked `#[slow]`, and those of the examples, the other servers and the tools",
+        what: "the tests marked `#[slow]`, and those of the examples, the servers and the tools",
         run: unit::integration,
     },
     Step {
