@@ -330,12 +330,15 @@ impl SimulatedNode {
 
         let storage = Storage::new(self.directory.clone());
         let seed = network.random.next();
+        let is_listed_alone = parts.is_listed_alone();
         // Without optimisation, a start of Paxos takes most of the stack of a test's thread.
         let mut replica = start_thread::run(move |_| {
             let replayed = ReplayedJournal::read(engine, &storage, &parts.settings)?;
             Replica::open(parts, &storage, replayed, seed)
         })?;
-        replica.resume_alone();
+        if is_listed_alone {
+            replica.resume_alone();
+        }
 
         let shared = replica.shared();
         let has_mail = Arc::new(AtomicBool::new(true));

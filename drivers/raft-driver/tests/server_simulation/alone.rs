@@ -79,6 +79,15 @@ raft_only! {
         assert!(pause(&mut with_removed_leader(), 2) >= ELECTION_MIN);
     }
 
+    /// Its disk may be a copy from before the cluster grew, and only the others could tell it that.
+    #[test]
+    fn the_only_member_waits_if_its_start_lets_it_add_others() {
+        let mut cluster = with_removed_leader();
+        cluster.kill(1);
+        pause(&mut cluster, 2);
+        assert!(pause(&mut cluster, 2) >= ELECTION_MIN);
+    }
+
     #[test]
     fn the_only_member_waits_if_it_lists_other_initial_members() {
         let mut cluster = Cluster::new(1, |_| Counter(0));

@@ -4,19 +4,26 @@
 //!
 //! - A leader's lease may rely on it. The only member can have had no other leader than one that
 //!   has removed itself, and such a leader [takes no lease](crate::server::replica::reads).
-//! - The nodes that this one dials can say that its cluster was replaced, or that its disk was
-//!   rolled back, before it acknowledges a write. So a node that dials any other keeps the pause:
-//!   one with a learner, with other initial members, or with old addresses to probe.
+//! - Other nodes can say that this one's cluster was replaced, or that its disk was rolled back,
+//!   before it acknowledges a write. A disk from before the cluster grew does not know those nodes.
+//!   So only a node whose `bootstrap` list has itself alone skips the pause, because it refuses to
+//!   add others. It keeps the pause while it has old addresses to probe.
 
+use super::open::{Parts, StartMode};
 use crate::server::replica::Replica;
 
+impl Parts {
+    /// Whether the node is started with a `bootstrap` list of itself alone.
+    pub(crate) fn is_listed_alone(&self) -> bool {
+        matches!(self.mode, StartMode::Seeds) && self.listed.keys().eq([&self.id])
+    }
+}
+
 impl Replica {
-    /// Campaigns at once if this node is alone. Call it before the first turn, unless the network
-    /// has addresses to probe.
+    /// Campaigns at once if this node is the only member. Call it before the first turn of a node
+    /// that [is listed alone](Parts::is_listed_alone).
     pub(crate) fn resume_alone(&mut self) {
-        let listed = &self.origin.addresses;
-        let dials_initial_members = listed.len() > 1 && listed.contains_key(&self.env.shared.id);
-        if !dials_initial_members && let Some(raft) = self.machine.raft_mut() {
+        if let Some(raft) = self.machine.raft_mut() {
             raft.resume_alone(self.env.now);
         }
     }
