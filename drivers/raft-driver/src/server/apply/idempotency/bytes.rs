@@ -41,7 +41,7 @@ impl Deref for Bytes {
 
     fn deref(&self) -> &[u8] {
         match self {
-            Bytes::Inline { len, bytes } => &bytes[..usize::from(*len)],
+            Bytes::Inline { len, bytes } => bytes.get(..usize::from(*len)).unwrap_or_default(),
             Bytes::Shared(bytes) => bytes,
         }
     }
