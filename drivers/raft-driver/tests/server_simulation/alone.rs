@@ -41,8 +41,8 @@ fn the_only_member_serves_at_once_after_each_restart() {
 #[test]
 fn the_only_voter_serves_at_once_after_its_learner_was_removed() {
     let mut cluster = with_learner(Settings::new());
-    let has_waited = pause(&mut cluster, 1) >= ELECTION_MIN;
-    assert_eq!(has_waited, by_protocol!(true, false));
+    let expected = by_protocol!(ELECTION_MIN..3 * ELECTION_MIN, Duration::ZERO..ELECTION_MIN);
+    assert!(expected.contains(&pause(&mut cluster, 1)));
 
     cluster.block_on(cluster.handle(1).remove(2)).unwrap();
     assert!(pause(&mut cluster, 1) < ELECTION_MIN / 5);
