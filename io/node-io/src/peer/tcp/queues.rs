@@ -113,6 +113,7 @@ mod tests {
             (queues.frames.len(), queues.busy()),
             (NON_MEMBERS_MAX, vec![NodeId::new(0)])
         );
-        assert!(queues.frames[&NodeId::new(0)].len() < QUEUE_BYTES_MAX + (1 << 17));
+        let queued = queues.frames.get(&NodeId::new(0)).unwrap();
+        assert!(queued.len() < QUEUE_BYTES_MAX + (1 << 17));
     }
 }

@@ -24,7 +24,7 @@ fn addresses_are_tried_in_turn_from_the_one_that_has_connected() {
     assert_eq!(next(&mut book), ["added:1", "listed:1", "added:1"]);
     book.note(LISTED, "moved:1".into());
     assert_eq!(next(&mut book), ["moved:1", "added:1", "listed:1"]);
-    book.set_replicated(&BTreeMap::new());
+    book.set_replicated(&SortedMap::new());
     assert_eq!(book.address(LISTED).unwrap(), "moved:1");
 
     assert!(book.contradicts(LISTED, "moved:1") && !book.contradicts(LISTED, "listed:1"));
@@ -49,7 +49,8 @@ fn at_most_64_lookups_are_open_and_64_answers_are_stored() {
     };
     let nodes: Vec<_> = (100..165).map(NodeId::new).collect();
     for node in &nodes {
-        assert_eq!(book.lookup_request(*node).unwrap().1, [LISTED].into());
+        let (_, asked) = book.lookup_request(*node).unwrap();
+        assert_eq!(Vec::from_iter(asked), [LISTED]);
     }
     assert!(!answer(&mut book, nodes[63]) && answer(&mut book, nodes[64]));
     for node in &nodes[..64] {
