@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use bench_floor::{Spread, figure};
 
 use crate::child::Child;
-use crate::contenders::DURABLE;
+use crate::contenders::CONTENDERS;
 use crate::load::Pace;
 use crate::turns::{self, TURNS};
 
@@ -27,16 +27,17 @@ const WARM_UP: (Pace, usize) = (Pace::Clients(100), 1_000_000);
 const COUNTER_DELAY: Duration = Duration::from_millis(250);
 
 pub(crate) fn measure(directory: &Path) -> Result<()> {
+    let names = CONTENDERS.map(|(name, _)| name);
     // A child is killed, so it cannot remove its own files.
     let directory = tempfile::TempDir::with_prefix_in("driver-bench-", directory)?;
     let path = directory.path().to_str().context("no UTF-8")?;
     let mut children = Vec::new();
-    for name in DURABLE {
+    for name in names {
         let mut child = Child::spawn(&["clients", name, path])?;
         turns::take(&mut child, WARM_UP.0, WARM_UP.1)?;
         children.push(child);
     }
-    println!("### Writes on three nodes: {}\n", DURABLE.join(" / "));
+    println!("### Writes on three nodes: {}\n", names.join(" / "));
     println!(
         "| load | CPU µs a write | CPU ratio | mean latency µs | latency ratio | syncs a round |"
     );

@@ -1,7 +1,7 @@
 //! Clusters of three nodes in one process, which take commands of 16 bytes.
 //!
-//! [`instructions`](crate::instructions) counts them, and [`clients`](crate::clients) times them.
-//! [`overload`](crate::overload) gives them a slow `apply`.
+//! [`clients`](crate::clients) times them, and [`overload`](crate::overload) gives them a slow
+//! `apply`.
 
 pub(crate) mod peer;
 pub(crate) mod server;
@@ -11,22 +11,19 @@ use std::path::Path;
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 
-use crate::load::{Cluster, Load, Outcome};
+use crate::load::Cluster;
 use peer::Replication;
 
 /// Takes a directory for the nodes' files.
 type Start = fn(&Path) -> Result<Cluster>;
 
 /// These have the same duties: they talk over TCP, and sync each write before they answer.
-pub(crate) const DURABLE: [&str; 3] = [CONTENDERS[0].0, CONTENDERS[1].0, CONTENDERS[2].0];
-
-pub(crate) const CONTENDERS: [(&str, Start); 4] = [
+pub(crate) const CONTENDERS: [(&str, Start); 3] = [
     ("`server`", server::start),
     ("openraft", |it| peer::start(it, Replication::Sequential)),
     ("openraft, pipelined", |it| {
         peer::start(it, Replication::Pipelined)
     }),
-    ("`Node`", |_| start_nodes()),
 ];
 
 /// 16 bytes, which no encoding of integers shortens.
@@ -71,19 +68,6 @@ pub(crate) fn start(name: &str, directory: &Path) -> Result<Cluster> {
     contender.context("the contender is unknown")?.1(directory)
 }
 
-/// A `Node` has no runtime, so one loop makes a command for each client.
-fn start_nodes() -> Result<Cluster> {
-    let mut nodes = bench_nodes::Nodes::new(16 << 20);
-    Ok(Cluster::new(move |load: &Load| {
-        let clients = load.clients()?;
-        for _ in 0..load.numbers.len() / clients {
-            nodes.execute(clients);
-        }
-        nodes.verify(load.numbers.end);
-        Ok(Outcome::default())
-    }))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -94,12 +78,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         for (name, start) in CONTENDERS {
             let mut cluster = start(directory.path()).unwrap();
-            let mut loads = vec![(Pace::Clients(8), 400), (Pace::Clients(1), 10)];
-            loads.extend(
-                DURABLE
-                    .contains(&name)
-                    .then_some((Pace::PerSecond(2000), 50)),
-            );
+            let loads = [
+                (Pace::Clients(8), 400),
+                (Pace::Clients(1), 10),
+                (Pace::PerSecond(2000), 50),
+            ];
             for (pace, commands) in loads {
                 let written = cluster.write(pace, commands);
                 written.unwrap_or_else(|error| panic!("{name}: {error:#}"));

@@ -2,14 +2,13 @@
 //! `paxos_driver::server`.
 //!
 //! `tools/bench/README.md` says how each figure is measured. The program starts itself again for
-//! the nodes, the baselines and the runs under callgrind. It needs Linux.
+//! the nodes and the baselines. It needs Linux.
 
 mod child;
 mod clients;
 mod cluster;
 mod contenders;
 mod groups;
-mod instructions;
 mod large;
 mod latency;
 mod load;
@@ -27,16 +26,14 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use cluster::Driver;
 use latency::{ANSWER, REQUEST_BYTES};
-use load::Pace;
 
 const USAGE: &str = "usage: driver-bench DIRECTORY [--megabytes N] [ROW...]\n\
     Measures on the disk of DIRECTORY, with a state of N MB (1000) for three of the rows.\n\
-    Rows, by default all: instructions clients overload payloads latency system-calls follower \
-    written restart catch-up groups";
+    Rows, by default all: clients overload payloads latency system-calls follower written \
+    restart catch-up groups";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Row {
-    Instructions,
     Clients,
     Overload,
     Payloads,
@@ -49,8 +46,7 @@ enum Row {
     Groups,
 }
 
-const ROWS: [(&str, Row); 11] = [
-    ("instructions", Row::Instructions),
+const ROWS: [(&str, Row); 10] = [
     ("clients", Row::Clients),
     ("overload", Row::Overload),
     ("payloads", Row::Payloads),
@@ -68,11 +64,6 @@ fn main() -> Result<()> {
     let arguments: Vec<String> = arguments.collect::<Option<_>>().context(USAGE)?;
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
-        [child::FLAG, "cell", name, directory, in_flight, commands] => {
-            let mut cluster = contenders::start(name, directory.as_ref())?;
-            let pace = Pace::Clients(in_flight.parse()?);
-            cluster.write(pace, commands.parse()?).map(drop)
-        }
         [child::FLAG, "clients", name, directory] => {
             turns::serve(contenders::start(name, directory.as_ref())?)
         }
@@ -133,25 +124,10 @@ fn measure(directory: &Path, rows: &[Row], megabytes: u64) -> Result<()> {
     if !std::env::current_exe()?.ends_with("lto/driver-bench") {
         eprintln!("The published figures are measured with `--profile lto`.");
     }
-    for row in rows {
-        match row {
-            Row::Instructions => child::require("valgrind", "valgrind")?,
-            Row::SystemCalls => child::require("perf", "linux-perf")?,
-            Row::Clients
-            | Row::Overload
-            | Row::Payloads
-            | Row::Latency
-            | Row::Follower
-            | Row::Written
-            | Row::Restart
-            | Row::CatchUp
-            | Row::Groups => {}
-        }
+    if rows.contains(&Row::SystemCalls) {
+        child::require("perf", "linux-perf")?;
     }
     let has_any = |these: &[Row]| these.iter().any(|row| rows.contains(row));
-    if has_any(&[Row::Instructions]) {
-        instructions::measure(directory)?;
-    }
     if has_any(&[Row::Clients]) {
         clients::measure(directory)?;
     }

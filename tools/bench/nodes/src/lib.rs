@@ -1,4 +1,4 @@
-//! Three [`raft_driver::Node`]s in one thread, which `bench` and `driver-bench` both measure.
+//! Three [`raft_driver::Node`]s in one thread, which `bench driver` measures.
 //!
 //! They have the sizes of a server: frames of 64 KiB, 4,096 commands in flight and up to seven
 //! members. Each journal record is built and copied, and each frame is encoded and copied.
