@@ -217,7 +217,10 @@ raft_only! {
             push(&cluster[1], 2..=2);
 
             cluster.site.settings = SETTINGS.election_timeout(HOUR, 2 * HOUR);
-            cluster.restart(1);
+            cluster.stop(1);
+            let builder = cluster.site.builder(1);
+            let restarted = builder.bootstrap(&cluster.site.all[..1], Ledger::default());
+            cluster.adopt(restarted.unwrap());
             if has_moved {
                 assert!(cluster[1].with_timeout(SHORT).read(|_| ()).wait().is_err());
                 assert_eq!(cluster[1].status().role, Role::Follower);
