@@ -39,7 +39,8 @@ impl State for Sum {
 pub type Board<F> = Node<Sum, Flash<F, [u8; 4096], 8>, Amount, [u8; 1024]>;
 pub type Result<T, F> = core::result::Result<T, Failure<flashlog::Error<<F as ErrorType>::Error>>>;
 
-/// Restarts from at least 16 KiB of flash, or forms the group. `seed` is new entropy each time.
+/// Restarts from the flash, or forms the group. It needs at least 16 KiB and two sectors.
+/// `seed` is new entropy each time.
 pub fn start<F: NorFlash>(me: NodeId, flash: F, seed: u64, now: Instant) -> Result<Board<F>, F> {
     let name = "installation 1"; // give each group of boards its own
     let seeds = &[1, 2, 3].map(NodeId::new);
